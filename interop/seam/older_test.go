@@ -139,15 +139,16 @@ func (s *stage) readCommitted(t *testing.T, topic string, count int) []*kgo.Reco
 	return harness.Consume(t, reader, count)
 }
 
-func (s *stage) expectDoctor(t *testing.T, want string) {
+func (s *stage) expectDoctor(t *testing.T, want string) (said string) {
 	t.Helper()
 	harness.Until(t, "doctor's words "+strconv.Quote(want), func() error {
 		output, _ := exec.CommandContext(harness.Limited(t), program, "doctor", "-o", "json", s.broker(1).Addr).CombinedOutput() // a warning sets the status
-		if !strings.Contains(string(output), want) {
-			return errors.New(string(output))
+		if said = string(output); !strings.Contains(said, want) {
+			return errors.New(said)
 		}
 		return nil
 	})
+	return said
 }
 
 // TestAncientClusterMovesWithOneStop first tries to replace a single broker, which is refused without a change of its
@@ -157,7 +158,8 @@ func TestAncientClusterMovesWithOneStop(t *testing.T) {
 	for _, release := range []string{"1.1.1", "2.4.1", "2.7.2"} {
 		t.Run(release, func(t *testing.T) {
 			s := setUp(t, cast{release: release, ensemble: apache, members: 1, brokers: []kind{apache, apache},
-				properties: map[string]string{"zookeeper.session.timeout.ms": "18000"}})
+				properties: map[string]string{"zookeeper.session.timeout.ms": "18000",
+					"authorizer.class.name": "kafka.security.auth.SimpleAclAuthorizer", "super.users": "User:ANONYMOUS"}})
 			s.open(t, 1)
 			harness.CreateTopics(t, s.admin, 1, 2, nil, "batches")
 			harness.CreateTopics(t, s.admin, 1, 2, map[string]*string{"message.format.version": new("0.10.2")}, "messages")
@@ -181,7 +183,9 @@ func TestAncientClusterMovesWithOneStop(t *testing.T) {
 			offsets.AddOffset("messages", 0, 1, -1)
 			harness.Until(t, "the commit", func() error { return s.admin.CommitAllOffsets(harness.Limited(t), "app", offsets) })
 			const way = "stop all of Apache's brokers"
-			s.expectDoctor(t, way)
+			if said := s.expectDoctor(t, way); strings.Contains(said, "the reassignments, which") {
+				t.Errorf("doctor takes a request that the release lacks for a fault: %s", said)
+			}
 
 			first, second := s.broker(1), s.broker(2)
 			harness.Stop(t, second)
@@ -211,6 +215,11 @@ func TestAncientClusterMovesWithOneStop(t *testing.T) {
 			if stored, err := admin.FetchOffsets(harness.Limited(t), "app"); err != nil || stored["messages"][0].At != 1 {
 				t.Errorf("the group's offsets: %v, %v", stored, err)
 			}
+
+			// The tools of that time write to ZooKeeper themselves.
+			harness.CombinedOutput(t, foreign.Java(harness.Limited(t), t, foreign.KafkaRelease(release), "kafka.admin.AclCommand",
+				"--authorizer-properties", "zookeeper.connect="+s.ZooKeeperConnect(),
+				"--add", "--allow-principal", "User:app", "--operation", "Read", "--topic", "batches"))
 		})
 	}
 }

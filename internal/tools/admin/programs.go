@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
@@ -73,7 +74,8 @@ func (c *Client) Require(ctx context.Context, key kmsg.Key, version int16, featu
 	}
 	for _, shard := range askBrokers(ctx, c, known.Brokers.NodeIDs(), versions) {
 		if shard.Err == nil && interbroker.Served(shard.Resp.(*kmsg.ApiVersionsResponse), key) < version {
-			return fmt.Errorf("broker %d runs a version of Kafka that does not support %s", shard.Meta.NodeID, feature)
+			return Refused(kerr.UnsupportedVersion,
+				fmt.Sprintf("broker %d runs a version of Kafka that does not support %s", shard.Meta.NodeID, feature))
 		}
 	}
 	return nil

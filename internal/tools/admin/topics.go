@@ -372,7 +372,8 @@ func glanceAtMoves(ctx context.Context, client *Client) (map[cluster.TopicPartit
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	moves, err := ListMoves(ctx, client)
-	if isUnsupported(err) {
+	// Before Kafka 2.4 the client library does not send the request, and its error has no code.
+	if isUnsupported(err) || err != nil && isUnsupported(client.Require(ctx, kmsg.ListPartitionReassignments, 0, "listing moves")) {
 		return nil, nil
 	}
 	return moves, err

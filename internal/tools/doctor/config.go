@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"understudy/internal/platform/kafkaversion"
 	"understudy/internal/platform/socket"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/config"
@@ -58,6 +59,8 @@ func DiagnoseFile(path string) (Findings, error) {
 		remedy := "Remove the line, or check what you wanted with it."
 		if successor := config.SuccessorOf(w.Key); successor != "" {
 			remedy = "Set " + successor + " in its place."
+		} else if w.Key == kafkaversion.ProtocolKey { // without the line, Apache's broker would raise it permanently
+			remedy = "Leave the line while Apache's broker uses this file. To see the way to migrate, run doctor with a broker's address."
 		}
 		found.add(Note, w.String()+".", remedy).reason = w.Message
 	}

@@ -52,11 +52,17 @@ func checkWayIn(s *admin.ClusterState, programs admin.Programs) (found Findings)
 		return found
 	}
 	if len(ids) > 0 {
+		remedy := "To migrate, first run doctor with each server.properties, and wait until all replicas are in sync."
+		if oldest < interbroker.TransactionEpochs.Since() {
+			remedy += " " + keepWayBack
+		}
 		found.add(Note, fmt.Sprintf("Apache Kafka %s runs on %s. understudy can replace one broker at a time%s.",
-			oldest, admin.BrokerList(ids), condition), "To migrate, first run doctor with each server.properties, and wait until all replicas are in sync.")
+			oldest, admin.BrokerList(ids), condition), remedy)
 	}
 	return found
 }
+
+const keepWayBack = "To keep the way back open, set understudy.hide.kafka4=true in each server.properties."
 
 // checkClasses finds the Java plugins of Apache's brokers.
 func checkClasses(s *admin.ClusterState, programs admin.Programs) (found Findings) {
@@ -82,7 +88,7 @@ func checkClasses(s *admin.ClusterState, programs admin.Programs) (found Finding
 func adviseWayBack(broker *config.Broker) (found Findings) {
 	if pinned := broker.InterBrokerProtocol; pinned >= kafkaversion.OldestPeer && pinned < interbroker.TransactionEpochs.Since() && !broker.HideKafka4 {
 		found.add(Note, fmt.Sprintf("%s=%s turns no feature off. Once all brokers run understudy, new clients use Kafka 4's transactions, "+
-			"whose records Apache Kafka %[2]s cannot read.", kafkaversion.ProtocolKey, pinned), "To keep the way back open, set understudy.hide.kafka4=true.")
+			"whose records Apache Kafka %[2]s cannot read.", kafkaversion.ProtocolKey, pinned), keepWayBack)
 	}
 	return found
 }

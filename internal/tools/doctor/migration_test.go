@@ -29,6 +29,7 @@ func TestMigration(t *testing.T) {
 		want     []string
 	}{
 		{admin.Programs{Apache: peers{1: {Release: 306, Protocol: 208}}}, []string{"can replace one broker at a time."}},
+		{admin.Programs{Apache: peers{1: {Release: 304, Protocol: 304}}}, []string{"understudy.hide.kafka4=true"}},
 		{admin.Programs{Apache: peers{1: {Release: 306}}}, []string{"could not be read"}},
 		{admin.Programs{Apache: peers{1: {Release: 306, Protocol: 204}}}, []string{"raise that key to 3.6"}},
 		{admin.Programs{Apache: peers{2: {Ancient: true}}}, []string{interbroker.StopAll, "would not start with it"}},
@@ -58,6 +59,11 @@ func TestDifferentReasonsAreNotFolded(t *testing.T) {
 		must.NoError(t, err)
 		if groups := found.Grouped(); len(groups) != len(found) || !strings.Contains(fmt.Sprint(groups), kafkaversion.ProtocolKey+"="+version) {
 			t.Errorf("%+v", groups)
+		}
+		for _, one := range found {
+			if strings.HasPrefix(one.Problem, kafkaversion.ProtocolKey) && strings.HasPrefix(one.Remedy, "Remove") {
+				t.Errorf("Apache's broker would then raise its protocol: %+v", one)
+			}
 		}
 	}
 }
