@@ -96,6 +96,18 @@ func TestFetchOfADeletedTopicKeepsItsID(t *testing.T) {
 	}
 }
 
+func TestAFetchByNameHasNoTagOfALaterVersion(t *testing.T) {
+	config := *testConfig
+	config.ReplicaID, config.BrokerEpoch = 2, func() cluster.BrokerEpoch { return 7 }
+	for nameless, want := range [][2]int64{{2, 7}, {-1, -1}} {
+		sent := (&fetcher{Config: &config, nameless: nameless}).buildLocked()
+		got := kmsg.FetchRequest{Version: sent.Version}
+		if err := got.ReadFrom(sent.AppendTo(nil)); err != nil || [2]int64{int64(got.ReplicaState.ID), got.ReplicaState.Epoch} != want {
+			t.Errorf("version %d has %+v: %v", got.Version, got.ReplicaState, err)
+		}
+	}
+}
+
 func TestFetcherNumber(t *testing.T) {
 	// abs(31 * "t".hashCode() + partition) % 4, by hand: 31 * 116 = 3596.
 	for partition, want := range map[int32]int{0: 0, 1: 1, 5: 1} {

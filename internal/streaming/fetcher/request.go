@@ -27,9 +27,12 @@ func (f *fetcher) buildLocked() *kmsg.FetchRequest {
 		f.version, f.sessionEpoch = version, 0
 	}
 	request.SetVersion(version)
-	request.ReplicaID, request.ReplicaState.ID = int32(f.ReplicaID), int32(f.ReplicaID)
-	if f.BrokerEpoch != nil {
-		request.ReplicaState.Epoch = int64(f.BrokerEpoch())
+	request.ReplicaID = int32(f.ReplicaID)
+	if version == fetchVersion { // kmsg would write this tag in the older one, too, and Apache's broker then hangs up
+		request.ReplicaState.ID = request.ReplicaID
+		if f.BrokerEpoch != nil {
+			request.ReplicaState.Epoch = int64(f.BrokerEpoch())
+		}
 	}
 	request.MaxWaitMillis = int32(f.chooseWaitLocked().Milliseconds())
 	request.MinBytes = f.MinBytes
