@@ -3,9 +3,11 @@ package controller
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 )
 
@@ -117,7 +119,12 @@ func (c *Controller) beginTerm(ctx context.Context, fence registry.Fence, depose
 		}
 	})
 	if c.config.Settings.AutoLeaderRebalance {
-		c.remind(rebalanceTicked{}, min(rebalanceAfter, settings.LeaderImbalanceInterval))
+		first := settings.LeaderImbalanceInterval
+		silent := func(b journal.UnresponsiveBroker) bool { return !b.Full }
+		if !slices.ContainsFunc(c.health.Load().Verdict, silent) { // otherwise Kafka would keep its controller, and move no leader
+			first = min(first, rebalanceAfter)
+		}
+		c.remind(rebalanceTicked{}, first)
 	}
 	c.recorder = newRecorder(ctx, c)
 	c.runner.Do(c.recorder.run)

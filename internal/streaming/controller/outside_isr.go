@@ -34,10 +34,10 @@ func (m *model) stillEligible(p *partition, next *cluster.PartitionState, minISR
 		return cluster.Eligible{}
 	}
 	lagged := next.LeaderEpoch == p.state.LeaderEpoch // the leader has asked for the change
-	if slices.ContainsFunc(leaving, func(id cluster.BrokerID) bool { return lagged || m.kafkaDropsAtOnce(p, id) }) {
+	if slices.ContainsFunc(leaving, func(id cluster.BrokerID) bool { return lagged || m.kafkaDrops(p, id) }) {
 		list.MinEnd = cluster.NoOffset
 	}
-	died := func(id cluster.BrokerID) bool { return !m.registered(id) || m.brokers[id].suspected }
+	died := func(id cluster.BrokerID) bool { return m.registered(id) && m.brokers[id].suspected }
 	list.Silent = list.Silent && list.MinEnd == 0 && !slices.ContainsFunc(leaving, died)
 	return list
 }
@@ -54,8 +54,9 @@ func (m *model) continuesISR(p *partition, next *cluster.PartitionState) bool {
 	return leader != nil && !leader.IgnoresEligible && slices.Contains(p.state.ISR, next.Leader) && !m.suspect(p, next.Leader)
 }
 
-func (m *model) kafkaDropsAtOnce(p *partition, id cluster.BrokerID) bool {
-	return m.registered(id) && m.brokers[id].shuttingDown || m.logFailed(id, p.tp)
+// kafkaDrops reports whether Kafka's controller would remove a replica from the ISR, too.
+func (m *model) kafkaDrops(p *partition, id cluster.BrokerID) bool {
+	return m.certainlyGone(p, id) || m.brokers[id].shuttingDown
 }
 
 // members returns the replicas that should have every committed record, according to a state and the answers so far.
@@ -92,7 +93,7 @@ func (m *model) hasEligibleOnline(p *partition) bool {
 func (m *model) kafkaWouldWait(p *partition) bool {
 	counts := func(id cluster.BrokerID) bool {
 		_, lingers := m.lingering[id]
-		return lingers || m.registered(id) && !m.live(id) && !m.kafkaDropsAtOnce(p, id)
+		return lingers || !m.kafkaDrops(p, id) && !m.live(id)
 	}
 	return slices.ContainsFunc(p.state.ISR, counts) ||
 		p.state.Eligible.MinEnd == 0 && slices.ContainsFunc(p.state.Eligible.Replicas, counts)

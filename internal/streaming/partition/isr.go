@@ -163,6 +163,7 @@ func (r *Replica) MaybeShrink(env *Environment) *Change {
 		}
 	}
 	if len(keep) == len(r.isr.committed) {
+		r.eligible.reviewed = false // the last request may have been refused
 		return r.ReviewEligible(env)
 	}
 	return r.propose(shrink, keep)
