@@ -10,16 +10,16 @@ import (
 
 // guaranteeChecks has the checks of each failure in guarantees.md: tests, and invariants of the simulator.
 var guaranteeChecks = map[string][]string{
-	"a broker stops or is killed":                     {"committed-lost", "writes-pause", "TestEveryShortStory"},
-	"a machine dies, freezes or is cut off":           {"committed-lost", "writes-pause", "acks-1-lost", "TestSilentBrokerIsReplacedAndReturns"},
-	"a zone does, with a minority of 3 to 60 brokers": {"writes-pause", "TestAnyMinorityIsFoundInHalfASecond"},
-	"a disk hangs":                          {"writes-pause", "TestAWriteMayWaitWhileItsDeviceWorks", "TestAFrozenDiskKeepsTheClientsOfSingleReplicas"},
-	"single links between brokers break":    {"writes-pause", "TestTheBestLinkedBrokerIsTheController"},
-	"a disk is lost":                        {"committed-lost", "waits-for-disk"},
-	"the ensemble is down":                  {"writes-pause", "TestStandingWithoutTheEnsemble"},
-	"all brokers restart":                   {"committed-lost", "no-convergence", "TestARestartNeedsOnlyClusterAction"},
-	"all lose power, and one does not boot": {"TestRestarts", "TestEveryShortStory"},
-	"the last in-sync replica is lost":      {"committed-lost", "TestRestarts"},
+	"a broker stops or is killed":                      {"committed-lost", "writes-pause", "TestEveryShortStory"},
+	"a machine dies, freezes or loses its network":     {"committed-lost", "writes-pause", "acks-1-lost", "TestSilentBrokerIsReplacedAndReturns"},
+	"a zone with fewer than half of the brokers fails": {"writes-pause", "TestAnyMinorityIsFoundInHalfASecond"},
+	"a disk hangs":                           {"writes-pause", "TestAWriteMayWaitWhileItsDeviceWorks", "TestAFrozenDiskKeepsTheClientsOfSingleReplicas"},
+	"single links between brokers break":     {"writes-pause", "TestTheBestLinkedBrokerIsTheController"},
+	"a disk is lost":                         {"committed-lost", "waits-for-disk"},
+	"the ensemble is down":                   {"writes-pause", "TestStandingWithoutTheEnsemble"},
+	"all brokers restart":                    {"committed-lost", "no-convergence", "TestARestartNeedsOnlyClusterAction"},
+	"all lose power, and one does not boot":  {"TestRestarts", "TestEveryShortStory", "TestSurvivorsLeadWithoutTheLastInSyncReplica"},
+	"every replica with all records is lost": {"committed-lost", "TestRestarts", "TestEligibleReplicaLeads"},
 }
 
 func TestEveryGuaranteeIsChecked(t *testing.T) {
