@@ -14,6 +14,9 @@ const (
 	// takeTime is about how long the fsyncs of a round that run together may last. On ext4, appends wait for a commit of
 	// the journal, and that waits for all of them.
 	takeTime = 50 * time.Millisecond
+	// aloneTime is how long a round may fsync one log after the other. On a fast disk an fsync is mostly work for a
+	// processor, and many at a time keep requests from all processors for milliseconds.
+	aloneTime = 100 * time.Millisecond
 
 	// An fsync of so many bytes counts like that of another log.
 	bytesLikeALog = 128 << 10
@@ -186,6 +189,14 @@ func (b *backlog) take(now time.Time) []*unsynced {
 		return true
 	})
 	return slices.Clone(b.syncing)
+}
+
+// timeAlone returns the share of aloneTime that a take has. Logs in a hurry have none.
+func (b *backlog) timeAlone(taken []*unsynced) time.Duration {
+	if b.roundLogs == 0 || slices.ContainsFunc(taken, func(u *unsynced) bool { return !u.inRound || !u.deadline.IsZero() || u.bulk() > 0 }) {
+		return 0
+	}
+	return aloneTime * time.Duration(len(taken)) / time.Duration(max(b.roundLogs, len(taken)))
 }
 
 // synced notes the end of one log's fsync.

@@ -4,9 +4,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/cluster"
@@ -145,15 +144,15 @@ func (f *flusher) syncDue() time.Time {
 		began := f.m.config.Now()
 		f.mu.Lock()
 		taken := f.mu.backlog.take(began)
-		next := f.mu.backlog.wakeAt
+		next, alone := f.mu.backlog.wakeAt, f.mu.backlog.timeAlone(taken)
 		f.mu.Unlock()
 		if len(taken) == 0 {
 			return next
 		}
 		f.startWriteback(taken)
-		f.together(len(taken), func(i int) { f.sync(taken[i]) })
+		alone = f.together(len(taken), alone, func(i int) { f.sync(taken[i]) })
 		f.mu.Lock()
-		f.mu.backlog.measured(taken, began, f.m.config.Now())
+		f.mu.backlog.measured(taken, began.Add(alone), f.m.config.Now())
 		f.mu.Unlock()
 	}
 	return time.Time{}
@@ -188,18 +187,32 @@ func (f *flusher) sync(u *unsynced) {
 	f.mu.backlog.synced(u)
 }
 
-// together runs calls that fsync, syncsTogether at a time.
-func (f *flusher) together(count int, do func(i int)) {
-	var group errgroup.Group
-	group.SetLimit(syncsTogether)
-	for i := 0; i < count && !f.m.stopping(); i++ { // a clean close does the rest
-		if f.m.config.Stepped || count == 1 {
+// together runs calls that fsync: one at a time for a while, and then syncsTogether at a time. It returns how long
+// the first part has lasted.
+func (f *flusher) together(count int, alone time.Duration, do func(i int)) time.Duration {
+	var next atomic.Int64
+	work := func() {
+		for i := int(next.Add(1)) - 1; i < count && !f.m.stopping(); i = int(next.Add(1)) - 1 { // a clean close does the rest
 			do(i)
-			continue
 		}
-		group.Go(func() error { do(i); return nil })
 	}
-	_ = group.Wait()
+	if f.m.config.Stepped || count <= 1 {
+		work()
+		return 0
+	}
+	var helpers sync.WaitGroup
+	helpers.Add(1)
+	began := f.m.config.Now()
+	late := time.AfterFunc(alone, func() {
+		defer helpers.Done()
+		for range min(count-int(next.Load()), syncsTogether-1) {
+			helpers.Go(work)
+		}
+	})
+	if work(); !late.Stop() {
+		helpers.Wait()
+	}
+	return min(alone, f.m.config.Now().Sub(began))
 }
 
 // newEpochsPerTick limits the epoch checkpoints that are written because an epoch has begun. After
@@ -235,7 +248,7 @@ func (f *flusher) runTasks() {
 	logs := slices.SortedFunc(maps.Keys(tasks), func(a, b *Log) int { return a.location.tp.Compare(b.location.tp) })
 	const files = taskFiles | taskTopicID // first, because they are quick
 	pending := slices.DeleteFunc(slices.Clone(logs), func(l *Log) bool { return tasks[l]&files == 0 })
-	f.together(len(pending), func(i int) { pending[i].writePending(tasks[pending[i]] & files) })
+	f.together(len(pending), 0, func(i int) { pending[i].writePending(tasks[pending[i]] & files) })
 	for _, l := range logs {
 		if f.m.stopping() {
 			return

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
 
@@ -72,6 +74,33 @@ func TestRecordsThatCannotWaitForTheRound(t *testing.T) {
 			}
 			if time.Sleep(11 * time.Millisecond); (l.SyncedOffset() == 2) != (cause != "none") {
 				t.Errorf("%s: synced to %d", cause, l.SyncedOffset())
+			}
+		})
+	}
+}
+
+// Fast fsyncs run one at a time, and leave the other processors to requests. Slow ones do not add up.
+func TestOnlySlowFsyncsRunTogether(t *testing.T) {
+	for lasts, together := range map[time.Duration]bool{200 * time.Microsecond: false, 40 * time.Millisecond: true} {
+		synctest.Test(t, func(t *testing.T) {
+			var running atomic.Int32
+			var overlapped atomic.Bool
+			m := openManager(t, testConfig(vfs.WithFaults(vfs.NewMem(), func(op vfs.Operation, path string) error {
+				if op == vfs.OpSync && strings.HasSuffix(path, logSuffix) {
+					overlapped.CompareAndSwap(false, running.Add(1) > 1)
+					time.Sleep(lasts)
+					running.Add(-1)
+				}
+				return nil
+			}), testDir))
+			for number := range int32(2 * syncsTogether) {
+				l, err := m.GetOrCreate(cluster.TopicPartition{Topic: "t", Partition: number}, cluster.TopicID{1}, DefaultLogConfig(), true)
+				must.NoError(t, err)
+				mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "value"))
+			}
+			time.Sleep(time.Second)
+			if late := slices.ContainsFunc(m.All(), func(l *Log) bool { return l.SyncedOffset() == 0 }); late || overlapped.Load() != together {
+				t.Errorf("fsyncs of %v: some are late: %v; together: %v", lasts, late, overlapped.Load())
 			}
 		})
 	}
