@@ -142,6 +142,7 @@ func (k *keeper) tick() {
 	k.flusher.tick()
 	d, periods, now := k.dir, &k.m.config.Periods, k.m.config.Now()
 	due := func(name string, interval time.Duration) bool { return k.schedule.due(name, now, interval) }
+	_ = d.SyncNewFolders()
 	d.MeasureSpace()
 	if onRoom := k.m.config.OnRoom; onRoom != nil && !d.IsFull() && due("creation", creationRetry) && k.refusedLog.Swap(false) {
 		onRoom(d.Path)

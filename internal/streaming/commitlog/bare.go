@@ -1,10 +1,20 @@
 package commitlog
 
-// A bare log is an empty log whose folder has no files. The files of a new log cost several times
-// as much as its folder, and the controller's other requests wait while a broker creates logs. So
-// when thousands are created at a time, most stay bare until their first record. A bare log loses
-// nothing in a crash: an empty log can take any topic id, and keeps no epochs. Apache's broker, too,
-// takes an empty folder for an empty log.
+import (
+	"io/fs"
+	"slices"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// A bare log has never had a record, and costs no fsync of its own. It loses nothing in a crash: an
+// empty log can take any topic id, and keeps no epochs. So it has no epoch checkpoint, and its id stays
+// in the staged file, which Apache's broker ignores: a torn partition.metadata would stop that broker.
+// The next tick makes the folders of all new logs durable, because a missing folder counts as a lost log.
+//
+// The files of a new log cost several times as much as its folder, and the controller's other requests
+// wait while a broker creates logs. So when thousands are created at a time, most get no files until
+// their first record. Apache's broker, too, takes an empty folder for an empty log.
 
 // newLogsPerTick is how many new logs of a directory get their files immediately.
 const newLogsPerTick = 100
@@ -25,10 +35,24 @@ func bareSegment(at *location) *segment {
 	return first
 }
 
+// isBare reports whether a folder has nothing but files of a bare log.
+func isBare(entries []fs.DirEntry) bool {
+	return !slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
+		switch entry.Name() {
+		case stagedMetadataName:
+			return false
+		case offsetName(0, logSuffix), offsetName(0, indexSuffix), offsetName(0, timeIndexSuffix):
+			info, err := entry.Info()
+			return err != nil || info.Size() > 0
+		}
+		return true
+	})
+}
+
 // createFiles creates the files of a new log, unless its folder has had some. It leaves the indexes closed:
 // those of many new partitions would push the files in use out of the cache.
-func (l *loader) createFiles() error {
-	if !l.location.bare.Swap(false) {
+func (l *loader) createFiles(id cluster.TopicID) error {
+	if len(l.found) > 0 {
 		return nil
 	}
 	s := l.published.active()
@@ -45,7 +69,9 @@ func (l *loader) createFiles() error {
 			return err
 		}
 	}
-	return nil
+	l.log.topicID.id, l.log.topicID.dirty = id, !id.IsZero()
+	_, err := l.log.topicID.stage(l.location, false)
+	return err
 }
 
 // endBare is called before a change of the log's content. It asks for the small files that a bare log has

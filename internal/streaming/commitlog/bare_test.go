@@ -1,7 +1,9 @@
 package commitlog
 
 import (
+	"math/rand"
 	"slices"
+	"strings"
 	"testing"
 
 	"understudy/internal/checks/must"
@@ -47,7 +49,7 @@ func TestBareLogHasNoFilesUntilItsFirstRecord(t *testing.T) {
 	bare.ScheduleCheckpoint()
 	m.Background()
 	m.RunRetention()
-	if first, last := filesIn(t, fsys, m.All()[0]), filesIn(t, fsys, bare); len(first) != 5 || len(last) != 0 {
+	if first, last := filesIn(t, fsys, m.All()[0]), filesIn(t, fsys, bare); len(first) != 4 || len(last) != 0 {
 		t.Fatalf("the first log has %v, the last one %v", first, last)
 	}
 	if _, err := bare.AppendLeader(batchOf(t, record.DefaultOptions(), 1, "x"), AppendOptions{LeaderEpoch: 3}); err != nil {
@@ -59,7 +61,7 @@ func TestBareLogHasNoFilesUntilItsFirstRecord(t *testing.T) {
 		t.Errorf("after a kill: end %d, id %v, epoch %d", killed.EndOffset(), killed.TopicID(), killed.LatestEpoch())
 	}
 	must.NoError(t, m.Close(true))
-	for _, name := range filesIn(t, fsys, m.All()[0]) {
+	for _, name := range []string{offsetName(0, indexSuffix), offsetName(0, timeIndexSuffix), partitionMetadataName, epochCheckpointName} {
 		if names := filesIn(t, fsys, bare); !slices.Contains(names, name) {
 			t.Errorf("after a clean stop, %s is not among %v", name, names)
 		}
@@ -107,5 +109,63 @@ func TestNoRecordIsWithoutItsTopicIDAfterAKill(t *testing.T) {
 		if killed.EndOffset() != 1 || killed.TopicID() != (cluster.TopicID{1}) || slices.Contains(names, stagedMetadataName) {
 			t.Errorf("%v: end %d, id %v, files %v", l.TopicPartition(), killed.EndOffset(), killed.TopicID(), names)
 		}
+	}
+}
+
+// An empty log keeps its topic id through kills and stops, and none of that costs an fsync in its folder.
+func TestEmptyLogCostsNoFsync(t *testing.T) {
+	mem := vfs.NewMem()
+	config := testConfig(vfs.WithFaults(mem, func(op vfs.Operation, path string) error {
+		if (op == vfs.OpSync || op == vfs.OpSyncDir) && strings.Contains(path, testPartition.String()) {
+			t.Errorf("%s of %s", op, path)
+		}
+		return nil
+	}), testDir)
+	config.Stepped = true
+	for round, clean := range []bool{false, true, false, true} {
+		m := openManager(t, config)
+		if l := m.Get(testPartition); round > 0 && (l.TopicID() != cluster.TopicID{1, 2, 3} || l.LostTail()) {
+			t.Fatalf("start %d: id %v, lost tail %v", round, l.TopicID(), l.LostTail())
+		}
+		l := openLog(t, m, DefaultLogConfig())
+		must.NoError(t, l.AssignEpoch(cluster.LeaderEpoch(round), 0))
+		l.ScheduleCheckpoint()
+		m.Background()
+		must.NoError(t, l.TruncateTo(0))
+		m.Background()
+		must.NoError(t, m.Close(clean))
+	}
+}
+
+// A second after its creation, a power loss leaves an empty log: not a lost one, and none that stops Apache's broker.
+// Once a record is durable, so is the topic id.
+func TestNewLogInAPowerLoss(t *testing.T) {
+	mem := vfs.NewMem()
+	m, last := crowded(t, mem)
+	m.Background()
+	check := func(l *Log, end cluster.Offset) {
+		t.Helper()
+		for seed := range int64(20) {
+			disk := mem.Crash(rand.New(rand.NewSource(seed)))
+			if data, err := vfs.ReadFile(disk, l.location.filePath(partitionMetadataName)); err == nil {
+				_, err = decodePartitionMetadata(data)
+				must.NoError(t, err)
+			}
+			found := openManager(t, testConfig(disk, testDir)).Get(l.TopicPartition())
+			if found == nil || found.LostTail() || found.EndOffset() != end {
+				t.Fatalf("seed %d: %v is missing, or is not whole", seed, l.TopicPartition())
+			}
+			if id := found.TopicID(); id != (cluster.TopicID{1}) && (end > 0 || !id.IsZero()) {
+				t.Fatalf("seed %d: %v has the id %v", seed, l.TopicPartition(), id)
+			}
+		}
+	}
+	for _, l := range []*Log{m.All()[0], last} {
+		check(l, 0)
+		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "x"))
+		must.NoError(t, l.SyncTo(1)) // before the background has written partition.metadata
+		check(l, 1)
+		m.Background()
+		check(l, 1)
 	}
 }

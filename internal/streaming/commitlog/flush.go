@@ -225,6 +225,11 @@ func (w *writer) syncData() (end cluster.Offset, truncations uint64, err error) 
 	segments := w.unsyncedSegments()
 	named := w.namesSynced && !slices.ContainsFunc(segments, func(s *segment) bool { return !s.namesSynced })
 	w.Unlock()
+	if !named {
+		if err := w.location.syncStagedTopicID(); err != nil {
+			return 0, 0, w.location.fail(err)
+		}
+	}
 	if err := w.location.syncSegments(segments, false); err != nil {
 		return 0, 0, w.location.fail(err)
 	}

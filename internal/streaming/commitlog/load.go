@@ -29,7 +29,6 @@ type loader struct {
 	found        []fs.DirEntry           // the folder before anything was changed
 	checkpointed []epochEntry            // as the epoch checkpoint was found
 	reindexed    []*segment              // these got new offset and time indexes, and no replay
-	foundNothing bool                    // the folder is empty
 }
 
 func (m *Manager) newLoader(l *Log) *loader {
@@ -57,7 +56,7 @@ func (l *loader) create() error {
 
 // load reads the partition's directory and recovers the log, as Kafka's LogLoader does.
 func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Offset) error {
-	segments, cleaned, err := l.findFiles()
+	segments, cleaned, err := l.findFiles(max(recoveryPoint, start))
 	if err != nil {
 		return err
 	}
@@ -111,7 +110,7 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 
 // firstSegment returns the segment for a log without any. A bare log stays bare.
 func (l *loader) firstSegment(start cluster.Offset) (*segment, error) {
-	if start <= 0 && l.foundNothing {
+	if l.location.bare.Load() {
 		return bareSegment(l.location), nil
 	}
 	fresh := newSegment(l.location, max(start, 0))
@@ -119,13 +118,14 @@ func (l *loader) firstSegment(start cluster.Offset) (*segment, error) {
 }
 
 // findFiles finishes interrupted replacements, and lists the segments. cleaned is the offset below
-// which the log was compacted.
-func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err error) {
+// which the log was compacted. reached is an offset that the log is known to have had.
+func (l *loader) findFiles(reached cluster.Offset) (segments []*segment, cleaned cluster.Offset, err error) {
 	entries, err := l.location.files.fs.List(l.location.path())
 	if err != nil {
 		return nil, 0, err
 	}
 	l.found = slices.Clone(entries)
+	l.location.bare.Store(reached <= 0 && isBare(entries))
 	replaced, changed, err := l.finishSwaps(entries)
 	if err == nil && changed {
 		entries, err = l.location.files.fs.List(l.location.path())
@@ -136,7 +136,6 @@ func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err e
 	if entries, err = l.location.removeMoveMarks(entries); err != nil {
 		return nil, 0, err
 	}
-	l.foundNothing = len(entries) == 0
 	l.log.removed.load(entries)
 	l.log.joining.load(entries, joiningName)
 	l.log.writer.remote.load(entries, remoteRecordsName)

@@ -232,7 +232,7 @@ func (m *Manager) GetOrCreate(tp cluster.TopicPartition, topicID cluster.TopicID
 	l := m.Get(tp)
 	if l == nil {
 		var err error
-		if l, err = m.createLocked(tp, isNew); err != nil {
+		if l, err = m.createLocked(tp, topicID, isNew); err != nil {
 			return nil, err
 		}
 		defer m.add(l) // last, so that no lookup finds it without its settings
@@ -265,7 +265,7 @@ func (m *Manager) Unavailable(tp cluster.TopicPartition, isNew bool) error {
 	return err
 }
 
-func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, error) {
+func (m *Manager) createLocked(tp cluster.TopicPartition, topicID cluster.TopicID, isNew bool) (*Log, error) {
 	if m.changes.closed {
 		return nil, fmt.Errorf("commitlog: create %s: the logs are closed: %w", tp, kerr.KafkaStorageError)
 	}
@@ -294,7 +294,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	}
 	loader := m.newLoader(l)
 	if err = loader.create(); err == nil && !best.IsFull() && m.keepers[best].flusher.createsFilesNow() {
-		err = unlessFull(loader.createFiles()) // otherwise their first use creates them
+		err = unlessFull(loader.createFiles(topicID)) // otherwise their first use creates them
 	}
 	if err != nil {
 		return nil, best.Fail(err)
@@ -305,6 +305,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	delete(m.changes.preferred, tp)
 	delete(m.changes.refusedNew, tp)
 	best.LogCount.Add(1)
+	best.NoteNewFolder()
 	return l, nil
 }
 

@@ -52,6 +52,12 @@ func (t *topicID) stage(at *location, take bool) (path string, err error) {
 	return path, nil
 }
 
+func (t *topicID) isStaged() bool {
+	t.staged.Lock()
+	defer t.staged.Unlock()
+	return t.staged.path != ""
+}
+
 func (t *topicID) setDirty(dirty bool) {
 	t.Lock()
 	defer t.Unlock()
@@ -140,6 +146,7 @@ func (l *loader) loadTopicID() {
 }
 
 // keepStagedTopicID completes the write of partition.metadata that a kill has interrupted, if the id is whole.
+// The id of a bare log stays staged.
 func (l *loader) keepStagedTopicID() (kept bool, err error) {
 	fsys, path := l.location.files.fs, l.location.filePath(stagedMetadataName)
 	data, err := vfs.ReadFile(fsys, path)
@@ -148,8 +155,24 @@ func (l *loader) keepStagedTopicID() (kept bool, err error) {
 	}
 	id, damage := decodePartitionMetadata(data)
 	_, absent := fsys.Stat(l.location.filePath(partitionMetadataName))
-	if kept = damage == nil && errors.Is(absent, fs.ErrNotExist); kept {
+	switch kept = damage == nil && errors.Is(absent, fs.ErrNotExist); {
+	case kept && l.location.bare.Load():
+		t := &l.log.topicID
+		t.id, t.dirty, t.staged.path = id, true, path
+	case kept:
 		err = renameStaged(fsys, path, id)
 	}
 	return kept, err
+}
+
+// syncStagedTopicID comes before the first fsync of records, which can overtake writeTopicID. A start finds the id
+// under either name.
+func (h *location) syncStagedTopicID() error {
+	file, err := h.files.fs.Open(h.filePath(stagedMetadataName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return cmp.Or(file.Sync(), file.Close())
 }

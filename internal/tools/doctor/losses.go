@@ -245,7 +245,7 @@ func checkFolders(s *admin.ClusterState) Findings {
 		name := fmt.Sprintf("%s-%d", f.Topic, f.Partition)
 		switch assigned := slices.Contains(replicas[name], f.Broker); {
 		case assigned && f.OtherID != "":
-			adopt := "brokers of the topic, delete the file partition.metadata in all its folders"
+			adopt := "brokers of the topic, delete the files partition.metadata* in all its folders"
 			if f.Tier != nil { // the remote segments are listed under the folder's id
 				adopt = "brokers, write the folder's id as topic_id into the znode /brokers/topics/" + f.Topic
 			}

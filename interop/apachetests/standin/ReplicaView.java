@@ -175,7 +175,9 @@ record ReplicaView(Broker broker, TopicPartition topicPartition, Supplier<File> 
   }
 
   public Option<Uuid> topicId() throws IOException {
-    String text = Files.readString(dir().toPath().resolve("partition.metadata"));
+    var file = dir().toPath().resolve("partition.metadata");
+    var staged = dir().toPath().resolve("partition.metadata.tmp"); // until the first record
+    String text = Files.readString(Files.exists(file) ? file : staged);
     return Option.apply(Uuid.fromString(text.split("topic_id: ")[1].trim()));
   }
 

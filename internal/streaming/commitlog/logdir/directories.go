@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"understudy/internal/platform/vfs"
@@ -227,8 +228,19 @@ func (ds *Directories) MayBeOffline(tp cluster.TopicPartition) error {
 
 // SyncDeletions makes the deletions so far survive a power loss. A deleted log that reappears
 // would block the next topic of that name.
-func (d *Directory) SyncDeletions() error {
-	if !d.deletions.Swap(false) {
+func (d *Directory) SyncDeletions() error { return d.syncNamesIf(&d.deletions) }
+
+// NoteNewFolder gives SyncNewFolders something to do.
+func (d *Directory) NoteNewFolder() { d.newFolders.Store(true) }
+
+// SyncNewFolders makes the folders of all new logs survive a power loss, with one fsync.
+func (d *Directory) SyncNewFolders() error {
+	defer d.Background.Begin().Add(-1)
+	return d.syncNamesIf(&d.newFolders)
+}
+
+func (d *Directory) syncNamesIf(changed *atomic.Bool) error {
+	if !changed.Swap(false) {
 		return nil
 	}
 	if err := d.FS.SyncDir(d.Path); err != nil {

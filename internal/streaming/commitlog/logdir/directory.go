@@ -53,6 +53,7 @@ type Directory struct {
 	LogCount      atomic.Int64                      // hosted logs and futures
 	cordoned      atomic.Bool                       // it gets no new logs
 	deletions     atomic.Bool                       // logs were deleted since the names were synced
+	newFolders    atomic.Bool                       // or created
 
 	// Creating is the last partition that was to get a folder here. If the directory has failed at that, the
 	// folder may exist, and another one must not be made. The manager's lock guards it.
