@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -101,6 +102,7 @@ type Client struct {
 		out           []byte    // frames to write, in order
 		pending       []pending // requests without a response, in order, from head on
 		head          int
+		writing       bool // the writer has taken frames, and not written them yet
 		renewal       renewal
 		err           error // why the connection ended; set before closed is closed
 	}
@@ -209,12 +211,25 @@ func (c *Client) Start(request kmsg.Request, done func(kmsg.Response, error)) {
 		}
 		c.mu.pending = append(c.mu.pending, entry)
 	}
+	sent := c.offerLocked()
 	c.mu.Unlock()
 
-	c.wake.Wake()
+	if !sent {
+		c.wake.Wake()
+	}
 	if entry.response == nil {
 		done(nil, nil)
 	}
+}
+
+// offerLocked reports whether it has sent the only request in flight, which saves waking the writer. It never waits.
+func (c *Client) offerLocked() bool {
+	offerer, ok := c.conn.(socket.Offerer)
+	if !ok || c.mu.writing || len(c.mu.pending)-c.mu.head != 1 {
+		return false
+	}
+	c.mu.out = slices.Delete(c.mu.out, 0, offerer.Offer(c.mu.out))
+	return len(c.mu.out) == 0
 }
 
 // Versions returns the versions that the broker serves, by API key. It asks the broker once.
@@ -296,7 +311,7 @@ func (c *Client) writeLoop() {
 		}
 		c.mu.Lock()
 		out := c.mu.out
-		c.mu.out = spare[:0]
+		c.mu.out, c.mu.writing = spare[:0], len(out) > 0
 		c.mu.Unlock()
 		if len(out) == 0 {
 			spare = out
@@ -306,6 +321,9 @@ func (c *Client) writeLoop() {
 			c.fail(err)
 			return
 		}
+		c.mu.Lock()
+		c.mu.writing = false
+		c.mu.Unlock()
 		spare = nil
 		if cap(out) <= 64<<10 {
 			spare = out

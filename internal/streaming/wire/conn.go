@@ -39,8 +39,8 @@ const readBufferBytes = 16 << 10
 const pooledFrameBytes = 1 << smallestClass
 
 // conn is one connection of a server: a reading goroutine that decodes and calls handlers,
-// and a writing goroutine that sends the answers in the order of the requests. A handler's
-// immediate answer usually needs no writer: see offerLocked.
+// and a writing goroutine that sends the answers in the order of the requests. A small
+// answer usually needs no writer: see offerLocked.
 type conn struct {
 	server    *Server
 	socket    net.Conn
@@ -158,13 +158,13 @@ func (c *conn) finish(r *Request, a answer) {
 // offerLocked reports whether it has sent the answer to the first request of the queue. That saves a
 // client that waits for each answer the cost of waking the writer. It never waits: the writer sends
 // the bytes that the socket does not take.
-//
-// Only a running handler's answer is sent here. A later one comes from a goroutine that may have
-// hundreds to give, which the writers send in parallel.
 func (c *conn) offerLocked(r *Request) bool {
 	offerer, ok := c.socket.(socket.Offerer)
 	a, only := r.answer, r.last && len(c.mu.queue) == c.mu.head+1 && !c.mu.writing
-	if !ok || !only || r.timing.handled.Load() != 0 || c.mu.draining || a.encoded == nil || a.raw != nil {
+	if !ok || !only || c.mu.draining || a.encoded == nil || a.raw != nil {
+		return false
+	}
+	if r.timing.handled.Load() != 0 && !c.server.lateOffers.take(r.timing.began.Add(r.timing.answered)) {
 		return false
 	}
 	if written := offerer.Offer(*a.encoded); written < len(*a.encoded) {
@@ -177,6 +177,19 @@ func (c *conn) offerLocked(r *Request) bool {
 	c.holdLocked(-r.held)
 	discard(a)
 	return true
+}
+
+// lateOffers limits the answers that are offered after their handlers have returned. They come from a goroutine
+// that may have hundreds to give, which the writers send in parallel.
+type lateOffers struct{ millisecond, count atomic.Int64 }
+
+const lateOffersPerMs = 8
+
+func (o *lateOffers) take(now time.Time) bool {
+	if ms := now.UnixMilli(); o.millisecond.Swap(ms) != ms {
+		o.count.Store(0)
+	}
+	return o.count.Add(1) <= lateOffersPerMs
 }
 
 // releaseFrame releases a request's frame before the request is answered.

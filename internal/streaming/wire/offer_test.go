@@ -5,8 +5,11 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -91,5 +94,60 @@ func TestAnOfferDoesNotOvertakeTheWriter(t *testing.T) {
 		if frame, err := readFrame(reader, 1000, nil, allocate); err != nil || binary.BigEndian.Uint32(frame) != want {
 			t.Fatalf("answer %d: % x, %v", want, frame, err)
 		}
+	}
+}
+
+func TestALateAnswerIsOffered(t *testing.T) {
+	sockets, requests := &stingy{takes: 1000}, make(chan *Request, 1)
+	client := dial(t, startServer(t, ServerOptions{Authenticator: sockets}, func(s *Server) {
+		s.Handle(3, 0, 12, func(r *Request) { requests <- r })
+	}))
+	go func() {
+		r := <-requests
+		for r.timing.handled.Load() == 0 {
+			runtime.Gosched()
+		}
+		r.Reply(echoTopic(r))
+	}()
+	if _, err := client.Do(t.Context(), metadataRequest("late")); err != nil || sockets.writes.Load() != 0 {
+		t.Errorf("the writer wrote %d times: %v", sockets.writes.Load(), err)
+	}
+}
+
+func TestManyLateAnswersAreLeftToTheWriters(t *testing.T) {
+	var offers lateOffers
+	for i := range 4 * lateOffersPerMs {
+		ms, place := i/(2*lateOffersPerMs), i%(2*lateOffersPerMs)
+		if got := offers.take(time.UnixMilli(int64(ms))); got != (place < lateOffersPerMs) {
+			t.Errorf("answer %d of millisecond %d is offered: %v", place, ms, got)
+		}
+	}
+}
+
+func TestAClientOffersItsRequests(t *testing.T) {
+	addr := startServer(t, ServerOptions{}, func(s *Server) { s.Handle(3, 0, 12, func(r *Request) { r.Reply(echoTopic(r)) }) })
+	for _, takes := range []int{0, 9, 1000} {
+		conn, err := net.Dial("tcp", addr)
+		must.NoError(t, err)
+		sockets := &stingy{takes: takes}
+		client := NewClient(stingySocket{conn, sockets}, ClientOptions{})
+		t.Cleanup(client.Close)
+		ask := func(name string) {
+			if got, err := client.Do(t.Context(), metadataRequest(name)); err != nil || *got.(*kmsg.MetadataResponse).ClusterID != name {
+				t.Errorf("%d bytes, request %s: %+v, %v", takes, name, got, err)
+			}
+		}
+		if ask("alone"); (sockets.writes.Load() == 0) != (takes == 1000) {
+			t.Errorf("%d bytes: the writer wrote %d times", takes, sockets.writes.Load())
+		}
+		var askers sync.WaitGroup
+		for asker := range 3 {
+			askers.Go(func() {
+				for i := range 50 {
+					ask(fmt.Sprint(asker, "-", i))
+				}
+			})
+		}
+		askers.Wait()
 	}
 }

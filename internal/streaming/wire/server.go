@@ -53,6 +53,7 @@ type Server struct {
 	idle    idleness
 	// largeLogins has an element for each such request that is being read.
 	largeLogins chan struct{}
+	lateOffers  lateOffers
 
 	accepting     context.Context // ends with StopAccepting
 	stopAccepting context.CancelFunc
