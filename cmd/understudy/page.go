@@ -24,7 +24,7 @@ func openPage(ensemble string, routes map[string]http.Handler, logger *slog.Logg
 	if port.Check("the page", address) != nil {
 		address = "127.0.0.1:0"
 	}
-	return console.Start(console.Config{Address: address, Ensemble: zkclient.Config{Servers: ensemble}, Routes: routes, Logger: logger})
+	return console.Start(console.Config{Address: address, Ensemble: zkclient.Config{Servers: ensemble}, Routes: routes, Profiles: profiles(), Logger: logger})
 }
 
 // withPage is a server that stops together with its page.
@@ -39,7 +39,7 @@ func addPage(running service, address string, ensemble zkclient.Config, keys *ke
 	if address == "" {
 		return running, nil
 	}
-	page, err := console.Start(console.Config{Address: address, Ensemble: ensemble, TLS: keys, Routes: monitoring, Logger: logger})
+	page, err := console.Start(console.Config{Address: address, Ensemble: ensemble, TLS: keys, Routes: monitoring, Profiles: profiles(), Logger: logger})
 	if err != nil {
 		return nil, errors.Join(err, stopWithin(logger, shutdownBound, running))
 	}

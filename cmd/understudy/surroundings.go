@@ -14,6 +14,7 @@ import (
 // prepareServers runs before each command that starts brokers or members.
 func prepareServers(*cobra.Command, []string) error {
 	outliveLogReader()
+	printStacksOnQuit()
 	return config.CheckSystem(runtime.GOOS)
 }
 

@@ -69,6 +69,7 @@ func runUnit(t *testing.T, stop os.Signal) {
 			t.Errorf("systemd got %q, %v, want %q", message[:n], err, want)
 		}
 	}
+	_ = server.Process.Signal(syscall.SIGQUIT) // only prints the stacks
 	_ = server.Process.Signal(stop)
 	if err := <-ended; err != nil {
 		t.Errorf("the server ended with %v", err)

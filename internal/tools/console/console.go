@@ -53,7 +53,9 @@ type Config struct {
 	Changes bool
 	// Routes are further handlers, by the pattern of http.ServeMux.
 	Routes map[string]http.Handler
-	Logger *slog.Logger
+	// Profiles serves /debug/pprof/ to those who may administer the server. It may be nil.
+	Profiles http.Handler
+	Logger   *slog.Logger
 }
 
 // console has the pages about a cluster.
@@ -91,6 +93,9 @@ func Start(config Config) (*web.Server, error) {
 		c.readers, c.exports = make(chan struct{}, readersMax), make(chan struct{}, readersMax)
 		c.access = newAccess(c, config.Cluster, trust, address, secure)
 		c.routes(mux)
+		if config.Profiles != nil {
+			mux.Handle("GET /debug/pprof/", c.access.forAdministrators(config.Profiles))
+		}
 		return c.close
 	}
 	return web.Start(server)

@@ -63,15 +63,7 @@ func (a *access) logIn(w http.ResponseWriter, r *http.Request) {
 		a.ask(w, r, http.StatusForbidden, p)
 		return
 	}
-	select {
-	case a.logins <- struct{}{}:
-		defer func() { <-a.logins }()
-	case <-r.Context().Done():
-		return
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
-	defer cancel()
-	viewer, err := a.check(ctx, p.User, r.PostFormValue("password"))
+	viewer, err := a.check(r.Context(), p.User, r.PostFormValue("password"))
 	if err != nil {
 		p.Failure = pageErrorOf(err).text
 		a.ask(w, r, http.StatusUnauthorized, p)
@@ -94,6 +86,14 @@ func (a *access) check(ctx context.Context, user, password string) (*viewer, err
 	if user == "" || password == "" {
 		return nil, badRequest("Write a name and a password.")
 	}
+	select {
+	case a.logins <- struct{}{}:
+		defer func() { <-a.logins }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
 	if _, _, err := a.withPassword(ctx); err != nil {
 		return nil, err
 	}
