@@ -106,6 +106,10 @@ func withFleet(ctx context.Context, options fleet.Options, measure func(*fleet.F
 	if err := measure(f); err != nil {
 		return err
 	}
+	return stopFleet(ctx, f)
+}
+
+func stopFleet(ctx context.Context, f *fleet.Fleet) error {
 	bounded, cancel := stopping(ctx)
 	defer cancel()
 	return f.Stop(bounded)

@@ -153,7 +153,7 @@ func (o *failoverOptions) run(ctx context.Context, r *run) error {
 	fmt.Printf("3 coordinators and 3 brokers on loopback, defaults; topic of %d partitions, 3 replicas, min.insync.replicas 2; acks=all, idempotent;\n", failoverPartitions)
 	fmt.Printf("durability: records in the page cache of every in-sync replica (Kafka's default), coordinator fsyncs every write; the client retries every 10 ms;\n")
 	fmt.Printf("a record to each partition every %v, so a gap of about that length is no interruption; times in ms; ratio: of the median to Apache Kafka's on Apache ZooKeeper\n\n", failoverEvery)
-	fmt.Printf("%-62s %8s %8s %8s %8s %6s   %-26s %s\n", "longest time without an acknowledgement, per round", "min", "median", "p99", "max", "ratio", "target", "detection/election/propagation (medians)")
+	printFailoverHeader("longest time without an acknowledgement, per round")
 	var failed []error
 	for _, f := range faults {
 		if len(o.only) > 0 && !slices.Contains(o.only, f.name) || o.clients && !f.forClients() {
@@ -271,6 +271,10 @@ func measure(ctx context.Context, r *run, f fault, c cast, z zones, original tim
 		return 0, err
 	}
 	return printRow(c.title, c.target(f, t), original, outcomes, account), err
+}
+
+func printFailoverHeader(title string) {
+	fmt.Printf("%-62s %8s %8s %8s %8s %6s   %-26s %s\n", title, "min", "median", "p99", "max", "ratio", "target", "detection/election/propagation (medians)")
 }
 
 func printRow(title, target string, original time.Duration, outcomes []trial.Outcome, account trial.Account) (median time.Duration) {

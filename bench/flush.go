@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -25,9 +24,7 @@ type flushOptions struct {
 	streamOptions
 	partitions []int
 	flood      time.Duration
-	before     []string
 	only       []string
-	names      map[*fleet.Program]string // of those in before
 }
 
 // diskLoad has producers that send batches of 1 MB.
@@ -42,7 +39,7 @@ const (
 )
 
 func flushCommand() *cobra.Command {
-	o := flushOptions{streamOptions: diskLoad, names: map[*fleet.Program]string{}}
+	o := flushOptions{streamOptions: diskLoad}
 	cmd := benchmark("flush", "Measure the cost of fsync, the age of unflushed records, and pauses in a flood; TMPDIR chooses the disk", &o.runOptions, o.run)
 	cmd.Flags().IntSliceVar(&o.partitions, "partitions", []int{6, 600}, "partitions of the topic")
 	cmd.Flags().Int64Var(&o.volume, "volume", 128, "MiB of record values per measurement of the rate")
@@ -50,7 +47,7 @@ func flushCommand() *cobra.Command {
 	cmd.Flags().IntVar(&o.pace, "pace", 1000, "records per second of the producer whose acknowledgements are timed")
 	cmd.Flags().DurationVar(&o.during, "during", 3*floorRound, "how long they are timed")
 	cmd.Flags().DurationVar(&o.flood, "flood", 20*time.Second, "how long the flood lasts; 0 leaves it out")
-	cmd.Flags().StringSliceVar(&o.before, "before", nil, "other binaries of understudy, to measure them, too")
+	o.registerBefore(cmd)
 	cmd.Flags().StringSliceVar(&o.only, "only", []string{"floor", "defaults", "fsync"}, "the kinds of rows; the floors keep up to nine files open for each partition")
 	o.runOptions.register(cmd)
 	cmd.PreRunE = requirePositive("partitions", "volume", "repeat", "pace", "during")
@@ -58,11 +55,7 @@ func flushCommand() *cobra.Command {
 }
 
 func (o *flushOptions) run(ctx context.Context, r *run) error {
-	programs := slices.Clone(r.programs)
-	for _, binary := range o.before {
-		program := fleet.Understudy(binary, "")
-		programs, o.names[program] = append(programs, program), filepath.Base(binary)
-	}
+	programs := r.programs
 	fmt.Printf("%d replicas on one disk, acks=all. Cost and rate at full speed. At %d records per second: p99, processor time of all\n"+
 		"servers, and the largest age of an unflushed record. \"fsync\" is flush.messages=1. Rows in turn, median of %d.\n", flushReplicas, o.pace, o.repeat)
 	for _, partitions := range o.partitions {
@@ -101,10 +94,7 @@ func (o *flushOptions) withClusters(ctx context.Context, r *run, programs []*fle
 	defer os.RemoveAll(dir)
 	var clusters []flushCluster
 	for i, program := range programs {
-		c := flushCluster{dir: filepath.Join(dir, fmt.Sprint(i))}
-		if c.name, _, _ = strings.Cut(program.Name, ","); o.names[program] != "" {
-			c.name = o.names[program]
-		}
+		c := flushCluster{dir: filepath.Join(dir, fmt.Sprint(i)), name: r.nameOf(program)}
 		options := fleetOptions(c.dir, program, 1, flushReplicas)
 		options.BrokerProperties["log.retention.check.interval.ms"] = "1000"
 		options.BrokerProperties["log.initial.task.delay.ms"] = "0"
@@ -124,7 +114,13 @@ func (o *flushOptions) withClusters(ctx context.Context, r *run, programs []*fle
 		}
 		clusters = append(clusters, c)
 	}
-	return measure(dir, clusters)
+	err = measure(dir, clusters)
+	for _, c := range clusters {
+		if err == nil && o.profile != "" { // servers write their profiles when they stop
+			err = stopFleet(ctx, c.Fleet)
+		}
+	}
+	return err
 }
 
 func (c *flushCluster) serveMetrics() error {

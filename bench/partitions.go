@@ -54,7 +54,7 @@ func (o *partitionsOptions) run(ctx context.Context, r *run) error {
 		sample, floor.Seconds(), floor.Seconds()*float64(o.count*o.replicas)/sample)
 	return r.each("partitions", func(dir string, program *fleet.Program) error {
 		fmt.Printf("\n%-60s %9s %9s\n", program.Name, "s", "CPU s")
-		err := partitionsOn(ctx, o, dir, program)
+		err := partitionsOn(ctx, o, dir, program, (*partitionsRun).allSteps)
 		if err != nil && program == r.peer() && ctx.Err() == nil {
 			fmt.Printf("not finished: %v\n", err)
 			return nil
@@ -71,7 +71,7 @@ type partitionsRun struct {
 	metrics string // the URL; "" if they are not measured
 }
 
-func partitionsOn(ctx context.Context, options *partitionsOptions, dir string, program *fleet.Program) (err error) {
+func partitionsOn(ctx context.Context, options *partitionsOptions, dir string, program *fleet.Program, steps func(*partitionsRun) []step) (err error) {
 	p := &partitionsRun{partitionsOptions: options}
 	for i := range options.count / topicPartitions {
 		p.topics = append(p.topics, fmt.Sprintf("many-%06d", i))
@@ -92,11 +92,7 @@ func partitionsOn(ctx context.Context, options *partitionsOptions, dir string, p
 		return err
 	}
 	defer p.KillAll()
-	steps := []func(context.Context) error{p.fill, p.restartOnly, p.deleteAll}
-	if p.survivesAKill() {
-		steps = []func(context.Context) error{p.fill, p.loseLeader, p.loseController, p.deleteAll}
-	}
-	for _, step := range steps {
+	for _, step := range steps(p) {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -104,9 +100,16 @@ func partitionsOn(ctx context.Context, options *partitionsOptions, dir string, p
 	if options.profile == "" {
 		return nil
 	}
-	bounded, cancel := stopping(ctx) // servers write their profiles when they stop
-	defer cancel()
-	return p.Stop(bounded)
+	return stopFleet(ctx, p.Fleet) // servers write their profiles when they stop
+}
+
+type step = func(context.Context) error
+
+func (p *partitionsRun) allSteps() []step {
+	if p.survivesAKill() {
+		return []step{p.fill, p.loseLeader, p.loseController, p.deleteAll}
+	}
+	return []step{p.fill, p.restartOnly, p.deleteAll}
 }
 
 func (p *partitionsRun) survivesAKill() bool { return p.brokers >= 3 && p.replicas >= 2 }
@@ -137,14 +140,7 @@ func (p *partitionsRun) settle(ctx context.Context) error {
 	})
 }
 
-// fill creates the topics, writes to them, and measures the cluster while nothing fails.
-func (p *partitionsRun) fill(ctx context.Context) error {
-	// Not VmRSS: that includes the parts of the program's file that run for the first time.
-	const memory = "RssAnon"
-	before, err := memoryKiB(p.Brokers[0].Process().PID(), memory)
-	if err != nil {
-		return err
-	}
+func (p *partitionsRun) populate(ctx context.Context) error {
 	if err := p.row(ctx, "create the topics, until all partitions are led", func(ctx context.Context) error {
 		return p.create(ctx, p.topics, p.replicas)
 	}); err != nil {
@@ -153,7 +149,18 @@ func (p *partitionsRun) fill(ctx context.Context) error {
 	if err := p.row(ctx, "write a record to each", func(ctx context.Context) error { return p.write(ctx, partitionsOf(p.topics)) }); err != nil {
 		return err
 	}
-	if err := p.settle(ctx); err != nil {
+	return p.settle(ctx)
+}
+
+// fill creates the topics, writes to them, and measures the cluster while nothing fails.
+func (p *partitionsRun) fill(ctx context.Context) error {
+	// Not VmRSS: that includes the parts of the program's file that run for the first time.
+	const memory = "RssAnon"
+	before, err := memoryKiB(p.Brokers[0].Process().PID(), memory)
+	if err != nil {
+		return err
+	}
+	if err := p.populate(ctx); err != nil {
 		return err
 	}
 	if err := p.row(ctx, "set a throttle, until all brokers have it", p.throttle); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,13 +19,20 @@ type run struct {
 	binary   string
 	dir      string // removed by close
 	programs []*fleet.Program
+	apache   *fleet.Program            // among them; nil if it is not measured
+	others   map[*fleet.Program]string // the binaries of those that are other builds of understudy
 	close    func()
 }
 
 // runOptions are options that most benchmarks have.
 type runOptions struct {
-	peer    bool   // measure Apache's servers, too
-	profile string // a folder for the processor profiles of understudy's servers; "" means none
+	peer    bool     // measure Apache's servers, too
+	profile string   // a folder for the processor profiles of understudy's servers; "" means none
+	before  []string // other binaries of understudy
+}
+
+func (o *runOptions) registerBefore(cmd *cobra.Command) {
+	cmd.Flags().StringSliceVar(&o.before, "before", nil, "other binaries of understudy, to measure them, too")
 }
 
 func (o *runOptions) register(cmd *cobra.Command) {
@@ -70,6 +78,11 @@ func openRun(ctx context.Context, options runOptions) (*run, error) {
 	}
 	r := &run{binary: binary, dir: dir, close: remove, programs: []*fleet.Program{fleet.Understudy(binary, "")}}
 	fmt.Printf("%s, franz-go %s\n", rig.Describe(), moduleVersion("github.com/twmb/franz-go"))
+	r.others = map[*fleet.Program]string{}
+	for _, other := range options.before {
+		program := fleet.Understudy(other, "")
+		r.programs, r.others[program] = append(r.programs, program), other
+	}
 	if !options.peer {
 		return r, nil
 	}
@@ -78,17 +91,21 @@ func openRun(ctx context.Context, options runOptions) (*run, error) {
 		r.close()
 		return nil, err
 	}
-	r.programs = append(r.programs, program)
+	r.programs, r.apache = append(r.programs, program), program
 	fmt.Printf("peer: %s, JVM flags of its start scripts\n", program.Name)
 	return r, nil
 }
 
 // peer returns Apache's servers, or nil if they are not measured.
-func (r *run) peer() *fleet.Program {
-	if len(r.programs) < 2 {
-		return nil
+func (r *run) peer() *fleet.Program { return r.apache }
+
+// nameOf returns the title of a program's rows.
+func (r *run) nameOf(program *fleet.Program) string {
+	if binary, found := r.others[program]; found {
+		return filepath.Base(binary)
 	}
-	return r.programs[1]
+	name, _, _ := strings.Cut(program.Name, ",")
+	return name
 }
 
 // folder makes a new directory for one measurement.
@@ -112,7 +129,6 @@ func (r *run) each(what string, measure func(dir string, program *fleet.Program)
 // eachFleet runs a measurement with one member and some brokers of every program.
 func (r *run) eachFleet(ctx context.Context, what string, brokers int, measure func(ctx context.Context, f *fleet.Fleet, program string) error) error {
 	return r.each(what, func(dir string, program *fleet.Program) error {
-		name, _, _ := strings.Cut(program.Name, ",")
-		return withFleet(ctx, fleetOptions(dir, program, 1, brokers), func(f *fleet.Fleet) error { return measure(ctx, f, name) })
+		return withFleet(ctx, fleetOptions(dir, program, 1, brokers), func(f *fleet.Fleet) error { return measure(ctx, f, r.nameOf(program)) })
 	})
 }
