@@ -51,7 +51,7 @@ func (t *topic) add(p *partition) {
 }
 
 func (t *topic) assignmentDocument() registry.TopicAssignment {
-	doc := registry.TopicAssignment{ID: t.id, Partitions: make(map[int32]registry.Assignment, len(t.partitions))}
+	doc := registry.TopicAssignment{ID: t.id, FirstEpoch: t.firstEpoch, Partitions: make(map[int32]registry.Assignment, len(t.partitions))}
 	for _, p := range t.partitions {
 		doc.Partitions[p.tp.Partition] = p.assignment
 	}
