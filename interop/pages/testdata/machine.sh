@@ -9,12 +9,12 @@ export PATH=$TMPDIR/tools:$PATH
 
 # eventually repeats a command until it succeeds, for at most a minute.
 eventually() {
-  local end=$((SECONDS + 60))
-  until "$@" >"$TMPDIR/attempt" 2>&1; do
-    [ $SECONDS -lt $end ] || { echo "never succeeded: $*"; cat "$TMPDIR/attempt"; return 1; }
+  local end=$((SECONDS + 60)) attempt=$TMPDIR/attempt${#FUNCNAME[@]} # calls can be nested
+  until "$@" >"$attempt" 2>&1; do
+    [ $SECONDS -lt $end ] || { echo "never succeeded: $*"; cat "$attempt"; return 1; }
     sleep 0.2
   done
-  cat "$TMPDIR/attempt"
+  cat "$attempt"
 }
 prints() {
   eval "$2" >"$TMPDIR/printed" 2>&1 || true
