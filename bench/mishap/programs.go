@@ -28,7 +28,15 @@ type runtimes struct {
 	Classes string // of Clients.java
 }
 
-func (r runtimes) classPath() string { return r.Classes + ":" + filepath.Join(r.Kafka, "libs", "*") }
+// classPath has only the jars that the clients need, because opening all takes a quarter of a JVM's start.
+func (r runtimes) classPath() string {
+	path := []string{r.Classes}
+	for _, name := range []string{"kafka-clients", "slf4j", "reload4j", "snappy"} {
+		jars, _ := filepath.Glob(filepath.Join(r.Kafka, "libs", name+"-*.jar"))
+		path = append(path, jars...)
+	}
+	return strings.Join(path, ":")
+}
 
 func (r runtimes) compile(ctx context.Context) error {
 	source := filepath.Join(r.Classes, "Clients.java")
