@@ -1,4 +1,4 @@
-package jaas
+package jaas_test
 
 import (
 	"encoding/base64"
@@ -15,6 +15,7 @@ import (
 	"understudy/internal/checks/foreign"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/security/jaas"
 )
 
 // TestLikeJava compares Parse and ParseFile with Kafka and Java on random texts.
@@ -43,11 +44,11 @@ func TestLikeJava(t *testing.T) {
 	}
 	valid := 0
 	for i, text := range texts {
-		modules, err := Parse(text)
+		modules, err := jaas.Parse(text)
 		if ours := show(modules, err); ours != lines[2*i] {
 			t.Errorf("sasl.jaas.config=%q\n%s, and Kafka reads\n%s", text, ours, lines[2*i])
 		}
-		sections, err := ParseFile(text)
+		sections, err := jaas.ParseFile(text)
 		for _, m := range slices.Concat(slices.Collect(maps.Values(sections))...) {
 			if m.Unresolved != nil { // Java has no such property either, and refuses the whole file
 				err = m.Unresolved
@@ -67,7 +68,7 @@ func TestLikeJava(t *testing.T) {
 }
 
 // show prints modules like PrintLogins.java.
-func show(modules []Module, err error) string {
+func show(modules []jaas.Module, err error) string {
 	if err != nil {
 		return "error"
 	}

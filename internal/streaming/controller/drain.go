@@ -1,0 +1,89 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/wire"
+)
+
+// startDrain is the shell's part of handover.go. request is the item of the present step.
+func (c *Controller) startDrain(drain *Drain, request *item) {
+	next := item{event: drain, epoch: c.fence.Epoch}
+	if drain.replies {
+		next.reply, next.refuse, request.reply = request.reply, request.refuse, nil
+	}
+	session := c.context()
+	c.runner.Do(func() {
+		ctx, cancel := c.runner.WithTimeout(session, drain.limit)
+		defer cancel()
+		// Leaders that are ahead can take seconds. Until they are ready, the other partitions take records.
+		c.drain(ctx, drain, next.epoch, func(leader *drainedLeader) []cluster.TopicPartition { return leader.ahead })
+		c.drain(ctx, drain, next.epoch, func(leader *drainedLeader) []cluster.TopicPartition { return leader.all })
+		if !c.inbox.push(next) {
+			next.answer(next.refuse)
+		}
+		for _, leader := range drain.leaders {
+			if leader.client != nil {
+				leader.client.Close()
+			}
+		}
+	})
+}
+
+// drain asks all leaders again until none lags, which also renews their leases.
+func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.ControllerEpoch, of func(*drainedLeader) []cluster.TopicPartition) {
+	retry := background.Retry{First: time.Millisecond, Last: 50 * time.Millisecond}
+	for ctx.Err() == nil && c.Active() && c.Epoch() == term {
+		c.runner.Each(len(drain.leaders), len(drain.leaders), func(i int) {
+			leader := drain.leaders[i]
+			if leader.lags = false; !leader.fails && len(of(leader)) > 0 {
+				leader.lags, leader.fails = c.askToDrain(ctx, leader, of(leader))
+			}
+		})
+		if !slices.ContainsFunc(drain.leaders, func(leader *drainedLeader) bool { return leader.lags }) {
+			return
+		}
+		background.Sleep(ctx, c.runner, retry.Next())
+	}
+}
+
+// askToDrain has a connection of its own, so that it delays no LeaderAndIsr.
+func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, tps []cluster.TopicPartition) (lags, fails bool) {
+	ctx, cancel := c.runner.WithTimeout(ctx, drainAnswerMax)
+	defer cancel()
+	if leader.client == nil {
+		endpoint, _ := leader.broker.Endpoint(c.config.Listener)
+		client, err := c.config.Peers.Dial(ctx, endpoint, wire.ClientOptions{Broker: new(int32(leader.broker.ID))})
+		if err != nil {
+			return false, true
+		}
+		leader.client = client
+	}
+	request := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: int32(cluster.DebugReplica)}
+	for i, tp := range tps {
+		if i == 0 || tps[i-1].Topic != tp.Topic {
+			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: tp.Topic})
+		}
+		topic := &request.Topics[len(request.Topics)-1]
+		topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{
+			Partition: tp.Partition, CurrentLeaderEpoch: int32(cluster.NoLeaderEpoch), Timestamp: cluster.DrainTimestamp,
+		})
+	}
+	response, err := leader.client.Do(ctx, request)
+	if err != nil {
+		return false, true
+	}
+	for _, topic := range response.(*kmsg.ListOffsetsResponse).Topics {
+		for i := range topic.Partitions {
+			lags = lags || topic.Partitions[i].ErrorCode == kerr.OffsetNotAvailable.Code
+		}
+	}
+	return lags, false
+}
