@@ -163,6 +163,10 @@ func TestALostCommitIsWrittenAgain(t *testing.T) {
 
 	_, err = kadm.NewClient(o.client()).DeleteTopic(t.Context(), "t") // the new log has the batch, and no marker
 	must.NoError(t, err)
+	o.until("the end of the deletion", func() bool {
+		marked, err := o.brokers[1].registry.TopicsMarkedDeleted(t.Context())
+		return err == nil && len(marked) == 0
+	})
 	o.await("the deletion", func(image *metadata.Image) bool { return image.Topic("t") == nil })
 	o.createT()
 	o.orphan(id, epoch)
