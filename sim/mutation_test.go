@@ -36,6 +36,7 @@ func TestMutations(t *testing.T) {
 		mutant.List{World: "streaming", Proofs: streamingProofs, Bugs: slices.Concat(streamingBugs, moreStreamingBugs, noteBugs,
 			storageBugs, transactionBugs, consumerBugs, compactionBugs, accidentBugs, witnessBugs, loopBugs, bluntStreamingBugs),
 			Variants: map[string]string{"futile-failover": "machines", "writes-pause": "guarantees", "acks-1-lost": "guarantees",
+				"acks-1-paced":       "guarantees",
 				"local-delete-early": "tiering", "retention-early": "tiering", "waits-for-store": "tiering", "tier-backlog": "tiering"}},
 		mutant.List{World: "guarantees", Bugs: guaranteeBugs},
 		mutant.List{World: "machines", Bugs: machineBugs},

@@ -139,6 +139,7 @@ var streamingProofs = map[string]string{
 	"fenced-producer":          "a fenced producer still commits",
 	"writes-pause":             "witnesses are four times slower",
 	"acks-1-lost":              "a broker has no standing",
+	"acks-1-paced":             "a leader that is ahead still waits for its followers",
 	"futile-failover":          "a witness reports without a proof",
 	"generation-goes-back":     "loading ends before the end",
 	"hw-beyond-commit":         "no divergence check",

@@ -132,6 +132,12 @@ var guaranteeBugs = []mutant.Bug{
 		Because: "a short freeze costs all that its followers lack",
 	},
 	{
+		Name:    "a leader that is ahead still waits for its followers",
+		Edits:   when(inReplication+"standing.go", "h.replica.Ahead()", "false"),
+		Caught:  []string{"acks-1-paced"},
+		Because: "producers with acks=1 get no further than the saturated link",
+	},
+	{
 		Name:    "a leader hands over without a drain",
 		Edits:   when(inController+"handover.go", "len(drain.leaders) == 0", "true"),
 		Caught:  []string{"acks-1-lost", "duplicate"},
