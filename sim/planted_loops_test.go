@@ -60,7 +60,7 @@ var loopBugs = []mutant.Bug{
 	{
 		Name: "a new controller is deposed without evidence",
 		Edits: stmt(inController+"incumbent.go", "c.incumbent = &incumbent{broker, fence, channel}",
-			"c.incumbent = &incumbent{broker, fence, channel}; c.inbox.pushOnce(incumbentRefused{fence})"),
+			"c.incumbent = &incumbent{broker, fence, channel}; c.inbox.pushOnce(incumbentRefused{fence: fence})"),
 		Caught:  []string{"live-controller"},
 		Because: "controllers that run replace each other",
 	},
