@@ -28,7 +28,6 @@ func TestTieredLogsMoveBothWays(t *testing.T) {
 
 // Apache's broker is the controller, and has __remote_log_metadata.
 func TestTieredLogsMoveUnderApachesController(t *testing.T) {
-	longtest.Require(t)
 	s := setUpTiered(t, apache, ours)
 	harness.Start(t, s.broker(1))
 	fromApache := s.newLog(t, "from-apache", 1, keepEnd)
