@@ -55,9 +55,9 @@ func (o *orphanage) createT() {
 // orphan appends a transactional batch without a word to any coordinator, as if that had lost its record.
 func (o *orphanage) orphan(id int64, epoch int16) {
 	o.t.Helper()
-	done := make(chan error, 1)
+	done, sequence := make(chan error, 1), int32(o.log.EndOffset()) // it has no other producer yet
 	o.leader.replicas.Append(replication.AppendRequest{
-		Parts: []replication.AppendPart{{TP: o.log.TopicPartition(), Records: transactionalBatch(id, epoch).Topics[0].Partitions[0].Records}},
+		Parts: []replication.AppendPart{{TP: o.log.TopicPartition(), Records: laterBatch(id, epoch, sequence).Topics[0].Partitions[0].Records}},
 		Acks:  1, Origin: commitlog.Client,
 	}, func(results []replication.AppendResult) { done <- results[0].Err })
 	must.NoError(o.t, <-done)
@@ -108,9 +108,9 @@ func TestNoTransactionIsAbortedWithoutProof(t *testing.T) {
 	o := newOrphanage(t)
 	const id = 1 << 40
 	o.orphan(id, 0)
-	expectOpen := func(why string, epoch int16) {
+	expectOpen := func(why string) {
 		t.Helper()
-		if !o.log.Producers().HasTransaction(id, epoch) {
+		if !o.log.Producers().HasTransaction(id, 0) {
 			t.Fatalf("aborted, although %s", why)
 		}
 	}
@@ -126,9 +126,9 @@ func TestNoTransactionIsAbortedWithoutProof(t *testing.T) {
 		o.until("the ensemble is asked", func() bool { _ = o.orphans.Sweep(t.Context()); return asked })
 	}
 	sweepWith(func(states []journal.State) { states[2].LeaderEpoch++ })
-	expectOpen("a coordinator has been replaced", 0)
-	sweepWith(func([]journal.State) { o.orphan(id, 1) })
-	expectOpen("its producer has written since", 1)
+	expectOpen("a coordinator has been replaced")
+	sweepWith(func([]journal.State) { o.orphan(id, 0) })
+	expectOpen("its producer has written since")
 
 	o.orphans.States = states
 	other := 3 - int(o.leader.id)
@@ -137,7 +137,7 @@ func TestNoTransactionIsAbortedWithoutProof(t *testing.T) {
 	if err := errors.Join(o.orphans.Sweep(t.Context()), o.orphans.Sweep(t.Context())); err == nil {
 		t.Error("a sweep has succeeded without a coordinator")
 	}
-	expectOpen("a coordinator is down", 1)
+	expectOpen("a coordinator is down")
 }
 
 func TestALostCommitIsWrittenAgain(t *testing.T) {

@@ -17,11 +17,15 @@ import (
 )
 
 // transactionalBatch is for partition 0 of t, from the transactional id tx.
-func transactionalBatch(id int64, epoch int16) *kmsg.ProduceRequest {
+func transactionalBatch(id int64, epoch int16) *kmsg.ProduceRequest { return laterBatch(id, epoch, 0) }
+
+func laterBatch(id int64, epoch int16, sequence int32) *kmsg.ProduceRequest {
 	one := kmsg.Record{Value: []byte("x")}
 	one.Length = int32(len(one.AppendTo(nil)) - 1)
 	const transactional, lengthEnd, checksumEnd = 0x10, 12, 21
-	batch := kmsg.RecordBatch{Magic: 2, Attributes: transactional, ProducerID: id, ProducerEpoch: epoch, NumRecords: 1, Records: one.AppendTo(nil)}
+	batch := kmsg.RecordBatch{
+		Magic: 2, Attributes: transactional, ProducerID: id, ProducerEpoch: epoch, FirstSequence: sequence, NumRecords: 1, Records: one.AppendTo(nil),
+	}
 	batch.Length = int32(len(batch.AppendTo(nil)) - lengthEnd)
 	raw := batch.AppendTo(nil)
 	binary.BigEndian.PutUint32(raw[checksumEnd-4:], crc32.Checksum(raw[checksumEnd:], crc32.MakeTable(crc32.Castagnoli)))
