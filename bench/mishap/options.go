@@ -16,15 +16,17 @@ import (
 const (
 	killAfter = 30 * time.Second // as in Kubernetes
 
-	// The limits of a small container. Apache's brokers always have a heap of that size.
-	processorLimit = 0.3
-	memoryLimit    = 256 << 20
+	// The limits of a small container. Apache's brokers always have a heap of that size, and with so few
+	// processors they never keep up with their clients.
+	processorLimit      = 0.3
+	processorLimitOfJVM = 1
+	memoryLimit         = 256 << 20
 
 	// throttleRate is the bytes a second of each client and of replication: half of a burst.
 	throttleRate = 2_500_000
 )
 
-// options returns the configuration, which is the same for both programs.
+// options returns the configuration, which is the same for both programs, apart from the limits.
 func (s *schedule) options(dir string, program fleet.Program) rig.Options {
 	program.Await = func(context.Context, string, string) error { return nil } // it may need a later step to get ready
 	choose := func(int) *fleet.Program { return &program }
@@ -48,9 +50,10 @@ func (s *schedule) options(dir string, program fleet.Program) rig.Options {
 		maps.Copy(options.BrokerProperties, map[string]string{"quota.window.num": "2", "replication.quota.window.num": "2"})
 	}
 	if s.limited {
-		options.Processors = processorLimit
+		options.Processors = processorLimitOfJVM
 	}
 	if s.limited && program.IsUnderstudy() {
+		options.Processors = processorLimit
 		options.BrokerProgram = func(int) *fleet.Program { return rig.WithMemory(&program, memoryLimit) }
 	}
 	s.addSecurity(&options.Options)

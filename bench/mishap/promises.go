@@ -83,7 +83,7 @@ func (s *schedule) hasPromisedTimes() bool {
 	return s.brokers >= 3 && s.replicas > 1 && s.count(narrow) == 0
 }
 
-// continues reports whether the condition in the section "Continues" holds for a partition.
+// continues reports whether the condition in the section "Writes" holds for a partition.
 func (s *schedule) continues(partition int, failed []rig.Server) bool {
 	most := func(all []rig.Server) bool { return 2*len(without(all, failed...)) > len(all) }
 	return most(numbered(rig.Broker, s.brokers)) && most(numbered(rig.Member, s.members)) &&
@@ -116,7 +116,7 @@ func (s *schedule) restartLimit(e episode, absent []rig.Server) time.Duration {
 	return last.Sub(first) + startUp
 }
 
-// keepsCommitted reports whether each committed record must survive: see the section "Kept".
+// keepsCommitted reports whether each committed record must survive: see the section "Records".
 func (s *schedule) keepsCommitted() bool { return !s.unclean && !s.losesUnflushed() }
 
 // losesUnflushed reports whether so many brokers lose power that the last second may be lost.
