@@ -129,6 +129,7 @@ var guaranteeBugs = []mutant.Bug{
 		Name:    "a leader that is ahead is replaced early",
 		Edits:   when(inController+"apache.go", "p.isAhead()", "false"),
 		Caught:  []string{"acks-1-lost"},
+		Test:    "internal/streaming/controller.TestALeaderThatIsAheadIsReplacedNoSoonerThanInKafka",
 		Because: "a short freeze costs all that its followers lack",
 	},
 	{
