@@ -92,6 +92,10 @@ func (c *tieredCluster) awaitCalls(count int32, want storetest.Op, suffix string
 
 var withUndo = map[string]string{"understudy.remote.delete.delay.ms": "86400000"}
 
+func (c *tieredCluster) markAsClone() {
+	must.NoError(c.t, c.znodes().Do(c.t.Context(), zkclient.SetData(jute.CopyMarkPath, []byte(jute.CopyMarkPrefix+"1"), -1)).Err)
+}
+
 func TestACloneChangesNothingUntilItClaims(t *testing.T) {
 	for name, lost := range map[string]func(string) bool{"with markers": func(string) bool { return false }, "without": isMarker} {
 		t.Run(name, func(t *testing.T) {
@@ -101,23 +105,78 @@ func TestACloneChangesNothingUntilItClaims(t *testing.T) {
 			c.whileStopped(func(string) {
 				c.lose(lost)
 				before = c.store.Objects()
-				must.NoError(t, c.znodes().Do(t.Context(), zkclient.SetData(jute.CopyMarkPath, []byte(jute.CopyMarkPrefix+"1"), -1)).Err)
+				c.markAsClone()
 			})
 			c.produce(0, 20, 30)
 			c.deleteBefore(10)
 			c.awaitFailure("not been handed over")
 			c.expect(10, 30)
 			c.awaitCalls(6, storetest.Get, ".json", nil)
+			byID := cluster.TierTask{Action: cluster.TierClaim, Names: []string{c.log(1, 0).TopicID().String()}, DryRun: true}
 			_, err := c.admin.DeleteTopic(t.Context(), "t")
 			must.NoError(t, err)
-			c.until("the deletion of the log", func() bool { return c.log(1, 0) == nil })
+			c.until("the deletion", func() bool { return c.log(1, 0) == nil && len(c.perform(1, byID).Claims) > 0 })
+			if taken := c.perform(1, cluster.TierTask{Action: cluster.TierClaim}).Claims; len(taken) > 0 {
+				t.Fatalf("a claim without names takes what only the clone has deleted: %+v", taken)
+			}
 			c.awaitCalls(6, storetest.Get, ".json", nil)
 			if !reflect.DeepEqual(before, c.store.Objects()) {
 				t.Fatalf("the clone has changed the store: %v", c.segmentObjects())
 			}
-			c.perform(1, cluster.TierTask{Action: cluster.TierClaim})
+			byID.DryRun = false
+			c.perform(1, byID)
 			c.until("an empty store", func() bool { return len(c.store.Objects()) == 0 })
 		})
+	}
+}
+
+// The original is of an earlier version, and has no copy of t yet.
+func TestACloneBeginsOnlyTheTopicsThatItTiersItself(t *testing.T) {
+	c := newTieredCluster(t, 1, 1, nil)
+	c.createTopic("old", 1, 1, nil)
+	c.until("a marker", func() bool { return len(c.store.Objects()) == 1 })
+	c.whileStopped(func(string) {
+		c.lose(isMarker)
+		c.markAsClone()
+	})
+	c.produce(0, 0, 10)
+	c.awaitFailure("not been handed over")
+	if objects := c.store.Objects(); len(objects) > 0 {
+		t.Fatalf("the clone has written %d objects", len(objects))
+	}
+	c.createTopic("new", 1, 1, map[string]*string{"remote.storage.enable": new("true")})
+	_, err := c.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "remote.storage.enable", Value: new("true")}}, "old")
+	must.NoError(t, err)
+	c.until("the markers of both", func() bool { return len(c.store.Objects()) == 2 })
+	c.perform(1, cluster.TierTask{Action: cluster.TierClaim})
+	c.awaitLocalStart(0, 10)
+}
+
+func TestASlowRestoreReportsItsProgress(t *testing.T) {
+	c := newTieredCluster(t, 1, 1, nil)
+	c.fill(0, 20)
+	copies := int64(len(c.segmentObjects()) / 3)
+	id, other := c.log(1, 0).TopicID(), cluster.TopicID{1}
+	for key, data := range c.store.Objects() { // the same copies, of a topic that the cluster lacks
+		key = strings.ReplaceAll(key, id.String(), other.String())
+		must.NoError(t, c.store.Put(t.Context(), key, int64(len(data)), bytes.NewReader(data)))
+	}
+	seen, release := context.WithCancel(t.Context())
+	defer release()
+	c.store.SetHook(func(_ context.Context, _ storetest.Op, key string) storetest.Fault {
+		if strings.Contains(key, other.String()+"/0/00000000000000000000-") {
+			<-seen.Done()
+		}
+		return storetest.Fault{}
+	})
+	task := cluster.TierTask{Action: cluster.TierImport, Names: []string{"t"}, TopicID: other, Partitions: []int32{0}, DryRun: true}
+	c.until("all but one segment", func() bool {
+		result := c.brokers[1].tier.Perform(task)
+		return !result.Done && result.Segments == copies-1
+	})
+	release()
+	if result := c.perform(1, task); copies < 2 || result.Segments != copies {
+		t.Errorf("of %d copies: %+v", copies, result)
 	}
 }
 

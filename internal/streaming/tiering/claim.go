@@ -27,7 +27,7 @@ func (t *Tier) claim(ctx context.Context, task *cluster.TierTask) (claims []clus
 			return err
 		}
 		one := cluster.TierClaimed{Topic: cmp.Or(id.Topic, id.TopicID.String()), Partition: id.Index, Deleted: id.Topic == ""}
-		foreign := marker.Owner.Cluster != self.Cluster || err != nil && marker.Names == nil && t.imported(id)
+		foreign := errors.Is(err, errUnclaimed) || err != nil && t.imported(id)
 		if one.Deleted && marker.DeletedMs == 0 && foreign && len(task.Names) == 0 {
 			return nil // it is alive for its owner, and may only be forgotten here
 		}

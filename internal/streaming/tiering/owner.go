@@ -125,10 +125,18 @@ func (t *Tier) mayBegin(ctx context.Context, id catalog.Partition, self archive.
 		return err
 	}
 	first, err := t.newInventory().Marker(ctx, catalog.Partition{TopicID: id.TopicID})
-	if err == nil && first.Owner != self && (restored || first.Owner != archive.Owner{}) {
+	if err == nil && first.Owner != self && (restored || first.Owner != archive.Owner{} || t.wasTieredAtStart(id)) {
 		return errInherited
 	}
 	return err
+}
+
+// wasTieredAtStart tells a clone's own new topics from those of an original that has written no markers.
+func (t *Tier) wasTieredAtStart(id catalog.Partition) bool {
+	log := t.Logs.Get(cluster.TopicPartition{Topic: id.Topic, Partition: id.Index})
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.atStart[log]
 }
 
 // wasRestored reports whether a restore has created a partition's topic. The leader epoch rules that out for most.

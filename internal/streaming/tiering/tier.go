@@ -100,6 +100,7 @@ type Tier struct {
 	mu         sync.Mutex
 	partitions map[*commitlog.Log]*partition
 	deletions  []*deletion
+	atStart    map[*commitlog.Log]bool // the logs that were on the disks, except those that have been seen untiered
 }
 
 // partition is a replica of a tiered topic.
@@ -146,6 +147,10 @@ func New(config Config, b Broker) *Tier {
 	})
 	t.reader = remote.New(remote.Config{Archive: b.Archive, Find: t.find, Runner: b.Runner, Memory: config.Memory, OnDownload: t.downloaded})
 	t.loadDeletions()
+	t.atStart = map[*commitlog.Log]bool{}
+	for _, log := range b.Logs.All() {
+		t.atStart[log] = true
+	}
 	return t
 }
 
@@ -231,6 +236,9 @@ func (t *Tier) discover(ctx context.Context) (all []*partition) {
 	gone := maps.Clone(t.partitions)
 	for _, log := range logs {
 		p := t.partitions[log]
+		if t.atStart[log] && t.Replicas.Hosted(log.TopicPartition()) && !log.Config().Tiered {
+			delete(t.atStart, log)
+		}
 		_, held := t.Replicas.Held(log)
 		concerned := p != nil || held || log.Config().Tiered || log.EverHadRemote()
 		if !concerned || log.Failed() != nil || !t.Replicas.Hosted(log.TopicPartition()) || log.TopicID().IsZero() {
@@ -246,6 +254,7 @@ func (t *Tier) discover(ctx context.Context) (all []*partition) {
 	for log, p := range gone {
 		p.stop()
 		delete(t.partitions, log)
+		delete(t.atStart, log)
 	}
 	return all
 }
