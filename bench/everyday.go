@@ -152,7 +152,7 @@ func (p *pacedRow) turn(ctx context.Context, pace int, during time.Duration) err
 	return errors.Join(leadErr, err)
 }
 
-// wakeUpsOf counts how often the servers' threads have waited. Unlike times, that hardly depends on other load.
+// wakeUpsOf counts how often the servers' threads have waited.
 func wakeUpsOf(f *fleet.Fleet) (total int) {
 	for _, pid := range processesOf(f) {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
@@ -212,7 +212,10 @@ func countFsyncs(ctx context.Context, r *run) error {
 		traced.Command = func(role, config string) []string { // with -D, the server is the child that gets the signals
 			return append([]string{"strace", "-D", "-f", "--seccomp-bpf", "-e", "trace=fsync,fdatasync", "-A", "-o", calls}, program.Command(role, config)...)
 		}
-		if err := withFleet(ctx, fleetOptions(dir, &traced, 1, 3), func(f *fleet.Fleet) error { return smallTest(ctx, f) }); err != nil {
+		options := fleetOptions(dir, &traced, 1, 3)
+		options.BrokerProperties["offsets.topic.num.partitions"] = "50" // Kafka's defaults; a fleet has fewer
+		options.BrokerProperties["transaction.state.log.num.partitions"] = "50"
+		if err := withFleet(ctx, options, func(f *fleet.Fleet) error { return smallTest(ctx, f) }); err != nil {
 			return err
 		}
 		text, err := os.ReadFile(calls)
