@@ -36,7 +36,7 @@ func TestSchedulesRepeatAndCanBePlayed(t *testing.T) {
 				valid, silent = len(without(each.Servers, silent...)) == 0, without(silent, each.Servers...)
 			case burst, narrow:
 				valid = valid && len(brokersIn(running)) == 1
-			case rig.Flow, handOver, restartProxy, replaceApplications:
+			case handOver, restartProxy, replaceApplications:
 				valid = true
 			}
 			if silences(each) {

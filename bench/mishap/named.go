@@ -94,7 +94,7 @@ var named = []*schedule{
 		name: "freeze-after-burst", brokers: 3, members: 1, replicas: 3, minInsync: 2, rights: noAuthorizer,
 		clients: []*client{librdkafkaAcks1},
 		steps: []rig.Step{
-			do(narrow, 0, b2), do(burst, 3000, b2), do(rig.Flow, 500), do(rig.Freeze, 2000, b2), do(rig.Heal, 0, b2), do(rig.Settle, 0),
+			do(narrow, 0, b2), do(burst, 3500, b2), do(rig.Freeze, 2000, b2), do(rig.Heal, 0, b2), do(rig.Settle, 0),
 		},
 	},
 	{
