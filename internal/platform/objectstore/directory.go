@@ -3,6 +3,7 @@ package objectstore
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -101,6 +102,9 @@ func ifAbsent(err, instead error) error {
 func (d *directory) Put(ctx context.Context, key string, size int64, body io.Reader) error {
 	return d.call(ctx, "write", key, func(file string, caller *loan) error {
 		partial := file + partialSuffix
+		if _, err := d.fs.Stat(file); err == nil { // several brokers may replace an object at the same time
+			partial = file + "." + rand.Text() + partialSuffix
+		}
 		err := cmp.Or(d.write(partial, caller.reader(Exactly(body, size))), ctx.Err()) // the end of ctx cuts the body short
 		if err == nil {
 			err = d.fs.Rename(partial, file)
@@ -168,19 +172,26 @@ func (d *directory) ReadAt(ctx context.Context, key string, p []byte, offset int
 	})
 }
 
-func (d *directory) Get(ctx context.Context, key string, limit int64) ([]byte, error) {
-	size, err := d.Size(ctx, key)
-	if err != nil {
-		return nil, err
-	}
-	if size > limit {
-		return nil, fmt.Errorf("read %s: %w", filepath.Join(d.root, key), ErrSize)
-	}
-	data := make([]byte, size)
-	if err := d.ReadAt(ctx, key, data, 0); err != nil {
-		return nil, err
-	}
-	return data, nil
+// Get takes the size from the open file, because the object may be replaced at any time.
+func (d *directory) Get(ctx context.Context, key string, limit int64) (object []byte, err error) {
+	err = d.call(ctx, "read", key, func(file string, caller *loan) error {
+		f, err := d.fs.Open(file)
+		if err != nil {
+			return ifAbsent(err, ErrNotFound)
+		}
+		defer f.Close()
+		info, err := f.Stat()
+		if err != nil || info.Size() > limit {
+			return cmp.Or(err, ErrSize)
+		}
+		data := make([]byte, info.Size())
+		if n, err := f.ReadAt(data, 0); n < len(data) {
+			return err
+		}
+		caller.use(func() { object = data })
+		return nil
+	})
+	return object, err
 }
 
 func (d *directory) Size(ctx context.Context, key string) (size int64, err error) {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -25,6 +27,29 @@ func TestDirectory(t *testing.T) {
 	wantCause(t, "mount or create it", everyCall(t.Context(), store)...)
 	wantError(t, second(os.Stat(root)), os.ErrNotExist)
 	wantCause(t, "no path below", put(t.Context(), store, "../x"))
+}
+
+func TestDirectoryReplacesAnObjectAsAWhole(t *testing.T) {
+	root, texts := t.TempDir(), []string{"short", "a longer text"}
+	put := func(store objectstore.Store, text string) error {
+		return store.Put(t.Context(), "marker", int64(len(text)), strings.NewReader(text))
+	}
+	must.NoError(t, put(objectstore.NewDirectory(vfs.OS(), root), texts[0]))
+	var brokers sync.WaitGroup
+	for _, text := range texts {
+		brokers.Go(func() {
+			store := objectstore.NewDirectory(vfs.OS(), root)
+			for range 50 {
+				written := put(store, text)
+				got, err := store.Get(t.Context(), "marker", 100)
+				if written != nil || err != nil || !slices.Contains(texts, string(got)) {
+					t.Errorf("write: %v; read: %q, %v", written, got, err)
+					return
+				}
+			}
+		})
+	}
+	brokers.Wait()
 }
 
 func TestDirectoryKeepsLinkedFolders(t *testing.T) {
