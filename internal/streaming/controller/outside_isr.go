@@ -101,8 +101,15 @@ func (m *model) kafkaWouldWait(p *partition) bool {
 
 // linger notes a failed broker whose registration has ended before its session would have. The next process of a broker
 // ends it, a moment before it registers with all its records.
+//
+// After a shutdown Kafka does not wait. But it would have a clean choice if another broker has only just been silent.
 func (m *membership) linger(b *broker) {
-	if until := b.lostAt.Add(m.sessionTimeout); !b.live() && !b.shuttingDown && m.now.Before(until) {
+	recent := func(id cluster.BrokerID) bool {
+		other := m.brokers[id]
+		return !other.shuttingDown && m.now.Before(other.lostAt.Add(m.sessionTimeout))
+	}
+	failed := !b.live() && (!b.shuttingDown || slices.ContainsFunc(m.brokerIDs(), recent))
+	if until := b.lostAt.Add(m.sessionTimeout); failed && m.now.Before(until) {
 		m.lingering[b.ID] = until
 		m.effects.WakeAfter = health.Recheck
 	}

@@ -189,6 +189,17 @@ func TestNoUncleanElectionBeforeKafkas(t *testing.T) {
 		w.waitForAnswers(time.Second)
 		w.wantLeader("after it", 3)
 	})
+	t.Run("the leader stops", func(t *testing.T) {
+		for ago, want := range map[time.Duration]cluster.BrokerID{time.Second: cluster.NoBroker, time.Minute: 3} {
+			w := lagging(t)
+			w.expire(2)
+			w.now = w.now.Add(ago)
+			w.step(controlledShutdown{&kmsg.ControlledShutdownRequest{BrokerID: 1, BrokerEpoch: int64(w.epochOf(1))}})
+			w.expire(1)
+			w.silence()
+			w.wantLeader(ago.String()+" after broker 3 went silent", want)
+		}
+	})
 	t.Run("a member is silent, and has its session", func(t *testing.T) {
 		w := lagging(t)
 		w.silence(1, 2)
