@@ -14,7 +14,7 @@ import (
 
 const (
 	probeTopic = "probe"
-	// silenceLength is how long a silence lasts at least: longer than the session of one of our brokers.
+	// silenceLength is how long a silence lasts at least.
 	silenceLength = 8 * time.Second
 	// silenceBound is how long it lasts at most. Apache's brokers never get over some kinds.
 	silenceBound = time.Minute

@@ -37,7 +37,7 @@ var accidents = []*fault{
 	},
 }
 
-const cloneHold = 8 * time.Second // longer than a session timeout
+const cloneHold = 8 * time.Second
 
 func eachVictim(do func(*fleet.Node) error) part {
 	return func(_ context.Context, s *stage) error { return s.victims.Each(do) }

@@ -59,10 +59,9 @@ func (f *fault) strikes(r *role) bool {
 
 const (
 	killHold = 1500 * time.Millisecond
-	// cutHold is longer than the session timeout of 3 s that brokers ask for, so that the victim
-	// is replaced before it returns.
+	// cutHold lets the victim be replaced before it returns.
 	cutHold = 4500 * time.Millisecond
-	// silentHold begins when the others have continued. It is longer than a session.
+	// silentHold begins when the others have continued.
 	silentHold = 8 * time.Second
 )
 

@@ -18,7 +18,7 @@ func TestDoctorCausesNoWarningAtCoordinators(t *testing.T) {
 	t.Cleanup(func() { must.NoError(t, servers.Stop(context.Background())) })
 	s := &stage{Cluster: servers, t: t}
 	s.expect("doctor "+servers.ZooKeeper(), "ok$")
-	s.expect("doctor "+s.file("zookeeper.client.secure=false\nzookeeper.connect="+servers.ZooKeeper()), "Coordinators: 1. ok$")
+	s.expect("doctor "+s.file("zookeeper.client.secure=false\nzookeeper.connect="+servers.ZooKeeper()), "There is one coordinator.* ok$")
 	if strings.Contains(log.String(), "client refused") {
 		t.Error(log.String())
 	}
