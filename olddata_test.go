@@ -70,6 +70,20 @@ func TestOldEmptyFoldersOpen(t *testing.T) {
 	}
 }
 
+// TestOldEligibleReplicasOpen starts two killed brokers, of which the second is eligible. Partition 0 has three records.
+// Partition 1 has none, and its topic id is only staged.
+func TestOldEligibleReplicasOpen(t *testing.T) {
+	longtest.Slow(t)
+	dir := t.TempDir()
+	unpack(t, "56b591e9", "start", dir)
+	producer := client(t, kgo.SeedBrokers(start(t, Config{Data: dir, Brokers: 2}).Kafka()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	for partition, want := range map[int32]int64{0: 3, 1: 0} {
+		if record, err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "old", Partition: partition}).First(); err != nil || record.Offset != want {
+			t.Errorf("the next record of partition %d is at %d, %v", partition, record.Offset, err)
+		}
+	}
+}
+
 // TestOldDeletedEpochsOpen creates a topic again that was deleted in leader epoch 6483.
 func TestOldDeletedEpochsOpen(t *testing.T) {
 	dir := t.TempDir()
