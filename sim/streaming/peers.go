@@ -31,6 +31,9 @@ func (b peersOf) AskController(ctx context.Context, request kmsg.Request) (kmsg.
 
 // Ask sends markers, and questions about transactions.
 func (b peersOf) Ask(ctx context.Context, id cluster.BrokerID, request kmsg.Request) (kmsg.Response, error) {
+	if id == cluster.NoBroker {
+		return nil, errRefused
+	}
 	if _, question := request.(*kmsg.AddPartitionsToTxnRequest); question && b.w.Now() < b.w.unverified && b.w.OneIn(2) {
 		return nil, errTimeout
 	}
