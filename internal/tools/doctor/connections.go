@@ -77,7 +77,7 @@ func checkAddresses(s *admin.ClusterState) Findings {
 				"Look again in a moment. If it stays so, look into the broker's log.").Kind = Incomplete
 		case err != nil:
 			found.add(Critical, fmt.Sprintf("Broker %d does not answer this machine at %s, its address for clients: %v.", id, address, err),
-				"If the broker runs, correct advertised.listeners, the name in DNS or /etc/hosts, or the firewall. "+
+				"See whether its machine is down or frozen. If the broker runs, correct advertised.listeners, the name in DNS or /etc/hosts, or the firewall. "+
 					fmt.Sprintf("If kafka-configs has set that key, it is in the znode /config/brokers/%d, and wins over the file.", id))
 		}
 	}

@@ -128,7 +128,8 @@ func checkPartitions(s *admin.ClusterState) Findings {
 	}
 	add(Critical, g.stranded, "Partitions that still have an unresponsive leader, which clients may be unable to use",
 		bringBack(s, brokersOf(g.stranded, func(p *admin.Partition) []int32 { return []int32{p.Leader} }))+
-			". Only an in-sync replica takes over by itself, and only if that leader and the controller are understudy's.")
+			". Only an in-sync replica takes over by itself, and only if that leader and the controller are understudy's. "+
+			"If its followers lack records with acks=1, it is replaced when its session ends; a kill would lose those records.")
 	catchUp := "Wait until the replicas have caught up."
 	if down := brokersOf(g.refusing, func(p *admin.Partition) []int32 { return cannotCatchUp(s, p.Replicas) }); len(down) > 0 {
 		catchUp = bringBack(s, down) + ", and wait until the replicas have caught up."
