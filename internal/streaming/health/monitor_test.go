@@ -250,6 +250,21 @@ func TestStandingWithoutTheEnsemble(t *testing.T) {
 	}
 }
 
+func TestABrokerThatNoPeerReportsIsUnopposed(t *testing.T) {
+	for name, frozen := range map[string]bool{"its peers are frozen": true, "it is cut off from them": false} {
+		f := newFleet(t, 3)
+		if f.at(2).frozen, f.at(3).frozen = frozen, frozen; !frozen {
+			f.cut = around(1)
+		}
+		if f.run(longest); f.at(1).status.Unopposed {
+			t.Errorf("%s: before a slow witness could report it", name)
+		}
+		if f.run(settled); f.at(1).status.Unopposed != frozen {
+			t.Errorf("%s: %+v", name, f.at(1).status)
+		}
+	}
+}
+
 func TestPeersTellOfTheEndOfASession(t *testing.T) {
 	f := newFleet(t, 3)
 	f.at(1).noEnsemble, f.at(1).unregistered = true, true

@@ -13,6 +13,9 @@ type Status struct {
 	Standing cluster.Standing
 	// Supported is set for a doubtful broker that lacks only the ensemble, and hears a majority.
 	Supported bool
+	// Unopposed is set for a doubtful broker that has the ensemble, and sees there that the brokers which it does not hear
+	// have not reported it in the time that they had. So the failure is theirs.
+	Unopposed bool
 	// Contested is set while the controller may move its leaders because of broken links.
 	Contested bool
 	// Lease is 0 without peers. If it passes before the next Status, this process was paused, and may have been reported.
@@ -49,6 +52,7 @@ type evidence struct {
 	peersLeft     bool // it has had more peers, whose sessions have ended
 	unstoredFor   int  // ticks in a row at which the ensemble lacked a report of this witness
 	cutOffFor     int  // ticks in a row without the ensemble and most peers
+	unopposedFor  int  // ticks in a row with the ensemble, without most peers, and without a report of this broker
 	unlisted      bool // another broker's metadata lacks this one, so its session has ended
 
 	listedAt time.Time // the oldest of the near peers that answer; the time of the tick without any
@@ -85,6 +89,9 @@ func (m *Monitor) weigh(now time.Time) {
 	if !e.hasEnsemble() && e.hearsFew() {
 		e.cutOffFor = m.evidence.cutOffFor + 1
 	}
+	if e.hasEnsemble() && e.hearsFew() && !m.view.Reported(m.local.Epoch) {
+		e.unopposedFor = m.evidence.unopposedFor + 1
+	}
 	if !e.hearsNobody() {
 		m.oneWayFor = 0
 	} else if m.unpingedFor == 0 {
@@ -109,6 +116,7 @@ func (m *Monitor) conclude() {
 		status.Standing = max(status.Standing, cluster.Doubtful)
 	}
 	if status.Standing == cluster.Doubtful {
+		status.Unopposed = e.unopposedFor >= longest && !v.Reported(m.local.Epoch)
 		status.Supported = m.returning == 0 && !untold && e.peers > 0 && 2*e.silent <= e.peers
 		if m.timeout > 0 && !e.connected && (e.peers == 0 || e.silent < e.peers) {
 			status.ListedAt = e.listedAt

@@ -53,7 +53,7 @@ func (h *hosted) mayStayLocked(status *health.Status) bool {
 	confirms := func(id cluster.BrokerID) bool {
 		return id != m.config.Self && m.activity.unconfirmedFor(id, m.now()) < 2*tickInterval
 	}
-	return status.Standing == cluster.Trusted && !status.Contested || slices.ContainsFunc(h.replica.ISR(), confirms)
+	return status.Standing == cluster.Trusted && !status.Contested || status.Unopposed || slices.ContainsFunc(h.replica.ISR(), confirms)
 }
 
 // drain answers cluster.DrainTimestamp.

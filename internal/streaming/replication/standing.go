@@ -104,10 +104,10 @@ func (h *hosted) holdForFollowersLocked(d doubt) time.Duration {
 	if overdue && status.Lease > 0 {
 		h.weighLocked()
 	}
-	if d.concerns(h) {
+	if d.concerns(h) && !status.Unopposed {
 		return wait
 	}
-	if status.Lease == 0 || len(h.replica.ISR()) < 2 {
+	if status.Lease == 0 || status.Unopposed || len(h.replica.ISR()) < 2 {
 		return 0
 	}
 	unconfirmed, fetching := time.Duration(math.MaxInt64), false

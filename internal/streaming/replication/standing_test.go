@@ -184,14 +184,15 @@ func TestAcks1WaitsOnlyWhileTheLeaderMayBeCutOff(t *testing.T) {
 		second, third time.Duration // without a confirmation
 		holds         bool
 	}{
-		"one follower confirms":                 {trusted, 0, time.Second, false},
-		"none does":                             {trusted, time.Second, time.Second, true},
-		"they are far away":                     {health.Status{Lease: time.Hour, RoundTrip: time.Minute}, time.Second, time.Second, false},
-		"they have failed, not the leader":      {trusted, 20 * time.Minute, 20 * time.Minute, false},
-		"only the links to them are broken":     {health.Status{Lease: time.Hour, Contested: true}, 20 * time.Minute, 20 * time.Minute, true},
-		"it is away together with a follower":   {health.Status{Lease: time.Hour, Standing: cluster.Doubtful, Supported: true, Silent: ids(3)}, 0, time.Second, true},
-		"the ensemble is away, too":             {supported, 20 * time.Minute, 20 * time.Minute, true},
-		"it is away, and one follower confirms": {supported, 0, 20 * time.Minute, false},
+		"one follower confirms":                  {trusted, 0, time.Second, false},
+		"none does":                              {trusted, time.Second, time.Second, true},
+		"they are far away":                      {health.Status{Lease: time.Hour, RoundTrip: time.Minute}, time.Second, time.Second, false},
+		"they have failed, not the leader":       {trusted, 20 * time.Minute, 20 * time.Minute, false},
+		"only the links to them are broken":      {health.Status{Lease: time.Hour, Contested: true}, 20 * time.Minute, 20 * time.Minute, true},
+		"it is away together with a follower":    {health.Status{Lease: time.Hour, Standing: cluster.Doubtful, Supported: true, Silent: ids(3)}, 0, time.Second, true},
+		"most brokers have failed, not this one": {health.Status{Lease: time.Hour, Standing: cluster.Doubtful, Unopposed: true}, time.Second, time.Second, false},
+		"the ensemble is away, too":              {supported, 20 * time.Minute, 20 * time.Minute, true},
+		"it is away, and one follower confirms":  {supported, 0, 20 * time.Minute, false},
 	} {
 		c := newTestCluster(t, 3, func(config *Config) { config.FollowerSilenceMax = 10 * time.Minute })
 		c.elect(t0, 1, ids(1, 2, 3), 1)
