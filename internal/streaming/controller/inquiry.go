@@ -106,7 +106,7 @@ type inquiry struct {
 	logged bool                                     // logStuck has logged why there is no leader
 	// complete is set if, according to the last assessment, the furthest log has all committed records.
 	complete bool
-	// certain is set if a member has answered that has kept running.
+	// certain is set if a member has kept running, or has all that the last leader has named as committed.
 	certain bool
 }
 
@@ -491,7 +491,9 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 	p.markBehind(candidates)
 	slices.SortStableFunc(candidates, p.inquiry.preferred)
 	candidates = p.withoutUnrepairable(candidates)
-	if p.inquiry.certain = slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return q.intact(p, id) }); p.inquiry.certain {
+	intact, committed := slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return q.intact(p, id) }), p.state.Eligible.MinEnd
+	p.inquiry.certain = intact || committed > 0 && p.inquiry.ends[candidates[0]].offset >= committed && q.epochFloor() == 0
+	if intact {
 		if candidates = filter(candidates, p.member); q.expectsAnswer(p) { // the last leader may have more, with acks=1
 			return candidates, waitOn
 		}

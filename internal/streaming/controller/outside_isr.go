@@ -2,6 +2,7 @@ package controller
 
 import (
 	"slices"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
@@ -109,8 +110,25 @@ func (m *membership) linger(b *broker) {
 		return !other.shuttingDown && m.now.Before(other.lostAt.Add(m.sessionTimeout))
 	}
 	failed := !b.live() && (!b.shuttingDown || slices.ContainsFunc(m.brokerIDs(), recent))
-	if until := b.lostAt.Add(m.sessionTimeout); failed && m.now.Before(until) {
-		m.lingering[b.ID] = until
+	if failed {
+		m.lingerFrom(b.ID, b.lostAt)
+	}
+}
+
+// lingerAbsent is linger for a new controller, which cannot know when and why the whole ISR of a partition has gone.
+func (m *membership) lingerAbsent(parts []*partition) {
+	for _, p := range parts {
+		if !slices.ContainsFunc(p.state.ISR, m.registered) {
+			for _, id := range p.state.ISR {
+				m.lingerFrom(id, m.now)
+			}
+		}
+	}
+}
+
+func (m *membership) lingerFrom(id cluster.BrokerID, lostAt time.Time) {
+	if until := lostAt.Add(m.sessionTimeout); m.now.Before(until) {
+		m.lingering[id] = until
 		m.effects.WakeAfter = health.Recheck
 	}
 }

@@ -156,6 +156,10 @@ func TestEligibleReplicaLeads(t *testing.T) {
 				}
 				w.waitForAnswers(defaultReplicaWait + time.Second)
 				w.wantLeader("after the wait", test.then)
+				doubted := test.restarts && test.meanwhile == nil // nothing shows what the leader had committed
+				if test.first != test.then && (w.core.Elections()[0].Rule == journal.Partial) != doubted {
+					t.Errorf("the journal has %+v", w.core.Elections())
+				}
 				w.waitForAnswers(longWait * defaultReplicaWait)
 				w.wantLeader("in the end", test.then)
 			})
@@ -199,6 +203,16 @@ func TestNoUncleanElectionBeforeKafkas(t *testing.T) {
 			w.silence()
 			w.wantLeader(ago.String()+" after broker 3 went silent", want)
 		}
+	})
+	t.Run("the leader was the controller", func(t *testing.T) {
+		w := lagging(t)
+		w.expire(2)
+		w.silence()
+		w.unregister(1)
+		w.electedCore(9)
+		w.wantLeader("after the takeover", cluster.NoBroker)
+		w.waitForAnswers(w.session + time.Second)
+		w.wantLeader("a session later", 3)
 	})
 	t.Run("a member is silent, and has its session", func(t *testing.T) {
 		w := lagging(t)
