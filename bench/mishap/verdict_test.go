@@ -48,10 +48,10 @@ func TestVerdicts(t *testing.T) {
 	all := func(t tally) *outcome { return of(librdkafkaDefaults, t) }
 	acks1 := func(t tally) *outcome { return of(librdkafkaAcks1, t) }
 	acks0 := func(t tally) *outcome { return of(librdkafkaAcks0, t) }
-	paused := func(ms, stalledMs, longestMs time.Duration) *outcome {
+	paused := func(ms, stalledMs, longestMs int) *outcome {
 		return &outcome{
-			Pauses:  []pause{{Took: ms * time.Millisecond, Limit: failover, Stalled: stalledMs * time.Millisecond}},
-			Stalled: rig.Stalled{Longest: longestMs * time.Millisecond},
+			Pauses:  []pause{{Took: time.Duration(ms) * time.Millisecond, Limit: failover, Stalled: time.Duration(stalledMs) * time.Millisecond}},
+			Stalled: rig.Stalled{Longest: time.Duration(longestMs) * time.Millisecond},
 		}
 	}
 	perfect, failed, stuck := &outcome{}, &outcome{Error: "no disk"}, &outcome{Stuck: "no leader"}

@@ -72,7 +72,7 @@ func (g *generator) addThrottles() {
 
 func (g *generator) lengthenGlitch() {
 	if i := slices.IndexFunc(g.steps, func(s rig.Step) bool { return slices.Contains(glitches, s.Action) && s.Wait > 0 }); i >= 0 {
-		g.steps[i].Wait = pick[time.Duration](g, 8, 11, 15) * time.Second
+		g.steps[i].Wait = pick(g, 8*time.Second, 11*time.Second, 15*time.Second)
 	}
 }
 

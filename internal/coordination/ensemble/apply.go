@@ -199,7 +199,7 @@ func (a *applier) applyBatch(term uint64, b *znode.Batch) {
 		a.propagation.Add(m.config.wall(m.config.now()).Sub(time.UnixMilli(b.TimeMs)))
 	}
 	for _, e := range expired {
-		m.logger.Info("session expired", "session", fmt.Sprintf("0x%x", uint64(e.id)), "reason", string(e.reason))
+		m.logger.Info("session expired", "session", fmt.Sprintf("0x%x", uint64(e.id)), "reason", e.reason)
 	}
 	if own {
 		m.events.Wake() // the window to the leader moved
