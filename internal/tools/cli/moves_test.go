@@ -510,6 +510,7 @@ func TestAClusterShrinksByADeadBroker(t *testing.T) {
 	s.topic("b", 0, []int32{1, 3})
 	s.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 3})
 	s.await("topic show a", "END 0 1 1,2,3 1,2 0 10 1 [12] 3,1,2 1,2 ")
+	s.await("broker list", " 3 down ") // its registration ends a moment after its place in the ISRs
 	s.expect("broker retire 3", "error: .* --replicas. changes the number of replicas")
 	s.expect("cluster balance a b --replicas 2", "error: broker 3 is down, and has a replica of b-0")
 	s.expect("cluster balance a --replicas 2", "Broker 3 is down, .* to copy: 0 B ok$")
