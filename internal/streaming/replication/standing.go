@@ -104,7 +104,8 @@ func (h *hosted) holdForFollowersLocked(d doubt) time.Duration {
 	if overdue && status.Lease > 0 {
 		h.weighLocked()
 	}
-	if d.concerns(h) && !status.Unopposed {
+	kept := !d.lasts && h.replica.Ahead() // no controller has acted on a past doubt, and the followers would take seconds
+	if d.concerns(h) && !status.Unopposed && !kept {
 		return wait
 	}
 	if status.Lease == 0 || status.Unopposed || len(h.replica.ISR()) < 2 {
