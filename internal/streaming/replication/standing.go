@@ -104,7 +104,8 @@ func (h *hosted) holdForFollowersLocked(d doubt) time.Duration {
 	if overdue && status.Lease > 0 {
 		h.weighLocked()
 	}
-	kept := !d.lasts && h.replica.Ahead() // no controller has acted on a past doubt, and the followers would take seconds
+	ahead := h.replica.Ahead()
+	kept := !d.lasts && ahead // no controller has acted on a past doubt, and the followers would take seconds
 	if d.concerns(h) && !status.Unopposed && !kept {
 		return wait
 	}
@@ -125,7 +126,7 @@ func (h *hosted) holdForFollowersLocked(d doubt) time.Duration {
 	switch alone := unconfirmed > limit; {
 	case alone && status.Standing != cluster.Trusted:
 		return wait
-	case h.replica.Ahead():
+	case ahead:
 		return 0
 	case alone && (unconfirmed < wait || status.Contested && unconfirmed < contestedWaits*wait):
 		return tickInterval
