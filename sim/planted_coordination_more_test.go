@@ -157,7 +157,7 @@ var moreCoordinationBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a new leader counts from its own start",
-		Edits:   expr(inSession+"session.go", "&entry{Session: s, put: now, seen: c.clockTime(now)}", "&entry{Session: s, put: now}"),
+		Edits:   expr(inSession+"session.go", "&entry{Session: s, put: now, seen: now}", "&entry{Session: s, put: now}"),
 		Caught:  append([]string{"session-expired-early"}, anyStateBug...),
 		Because: "sessions get their full timeout from it",
 	},

@@ -213,16 +213,30 @@ func (s *sessions) onClock(f func(c *session.Clock, now time.Duration)) {
 	}
 }
 
-func (s *sessions) memberLost(member znode.MemberID, at time.Time) {
+func (s *sessions) memberLost(member znode.MemberID) {
 	// Through the queue, so that a new leader has its clock by then. The member may have returned
 	// in the meantime, so the time of the evidence counts.
 	died := s.now()
-	if !at.IsZero() {
-		died = at.Sub(s.start)
-	}
 	s.leadershipChanges.Put(func() {
 		s.onClock(func(c *session.Clock, _ time.Duration) { s.disconnected(s.mu.term, c.HeldBy(member, died)) })
 	})
+}
+
+// disownConnections reports that the connections of this member's earlier process are lost. After a power failure, no
+// leader has seen that process die.
+func (m *Member) disownConnections() {
+	var held []znode.SessionInfo
+	m.View(func(machine *znode.Machine) {
+		machine.Sessions(func(info znode.SessionInfo) bool {
+			if info.Owner == m.config.ID && info.GraceMs > 0 && !info.ConnectionLost {
+				held = append(held, info)
+			}
+			return true
+		})
+	})
+	for _, info := range held {
+		m.ConnectionLost(info.ID, info.Generation)
+	}
 }
 
 // disconnected proposes that the connections of a dead member are lost. So every member can tell its

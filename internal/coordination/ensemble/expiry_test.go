@@ -102,6 +102,39 @@ func TestDeadMembersConnectionsAreLost(t *testing.T) {
 	}
 }
 
+// After a restart of the whole ensemble, no member takes the earlier connections for open.
+func TestConnectionsEndWithTheEnsemble(t *testing.T) {
+	c := newSteppedCluster(t)
+	leader := c.awaitLeader(t)
+	for id := range znode.MemberID(3) {
+		leader.Submit(znode.Request{
+			Kind: znode.KindCreateSession, Session: jute.SessionID(id + 1), Password: testPassword, TimeoutMs: 600_000, GraceMs: 100, Owner: id + 1,
+		}, nil)
+	}
+	c.write(t, leader, 4)
+	for id := range znode.MemberID(3) {
+		c.members[id].Abandon() // without evidence for the others
+		c.members[id], c.disks[id] = nil, c.disks[id].Clone()
+	}
+	for id := range znode.MemberID(3) {
+		c.start(t, id+1)
+	}
+	knows := func(m *Stepped) bool {
+		lost := 0
+		m.View(func(machine *znode.Machine) {
+			for id := range jute.SessionID(4) {
+				if info, _ := machine.Session(id + 1); info.ConnectionLost {
+					lost++
+				}
+			}
+		})
+		return lost == 3
+	}
+	if !c.run(t, func() bool { return c.all(knows) }) {
+		t.Error("the sessions with fast expiry, and only those, must have lost their connections")
+	}
+}
+
 // TestMemberDiesBeforeItsSessionIsApplied: a member opens a session and dies, and the leader learns
 // of the death before it has applied the session. The connection counts as lost nevertheless.
 func TestMemberDiesBeforeItsSessionIsApplied(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -72,6 +73,7 @@ func newLoop(m *Member, node *raft.RawNode) *loop {
 	l.serving = &serving{
 		consensus: c, logger: m.logger, barriers: l.barriers, disk: l.disk, diskTimeout: m.config.syncTimeout(),
 		events: m.events, announce: m.announcer.changes, changes: l.changes, rules: l.rules,
+		beforeFirst: sync.OnceFunc(m.disownConnections),
 	}
 	l.handover = &handover{consensus: c}
 	l.delegates = &delegates{consensus: c}
@@ -390,7 +392,6 @@ func (l *loop) changeSessions() {
 // is no need to wait for a timeout.
 func (l *loop) linkChanged(e transport.LinkEvent) {
 	link := l.members.link(e.Peer)
-	lostAt := link.lostAt
 	replaced := link.change(e, l.now)
 	l.m.entryVersion.Store(int32(l.members.entryVersion()))
 	switch e.Change {
@@ -407,9 +408,7 @@ func (l *loop) linkChanged(e transport.LinkEvent) {
 		l.changes.left(e.Peer)
 	}
 	if replaced {
-		// The earlier process was dead by the time its streams ended. Sessions that were attached
-		// later belong to the new one.
-		l.memberDied(e.Peer, lostAt)
+		l.election.leaderDied(e.Peer)
 	}
 	if e.Incarnation != 0 {
 		l.election.memberConnected()
@@ -417,14 +416,9 @@ func (l *loop) linkChanged(e transport.LinkEvent) {
 	if link.dead(l.now) {
 		// Reported again with each refused connection: the last sessions that the process opened may
 		// be applied here only after the first report.
-		l.memberDied(e.Peer, time.Time{})
+		l.m.sessions.memberLost(e.Peer)
+		l.election.leaderDied(e.Peer)
 	}
-}
-
-// memberDied handles the death of a member's process. It was dead by the time at; zero means now.
-func (l *loop) memberDied(id znode.MemberID, at time.Time) {
-	l.m.sessions.memberLost(id, at)
-	l.election.leaderDied(id)
 }
 
 // status is the loop's part of Status.

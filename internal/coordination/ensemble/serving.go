@@ -23,6 +23,7 @@ type serving struct {
 	announce    *queue.Mailbox[bool] // to the announcer
 	changes     *changes
 	rules       func() stateRules
+	beforeFirst func() // called by the apply loop before clients are served; only the first call has an effect
 
 	on      bool
 	attempt int // changes with the leader
@@ -52,6 +53,7 @@ func (s *serving) resume() {
 	attempt := s.attempt
 	s.barriers.add(func(ok bool) {
 		if ok {
+			s.beforeFirst()
 			s.events.Put(func(*loop) { s.caughtUp(attempt) })
 		}
 	})

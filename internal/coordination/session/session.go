@@ -53,11 +53,11 @@ type Config struct {
 	Retry time.Duration
 }
 
-// entry is one session's state. Deadlines are in the clock's own time, see clockTime.
+// entry is one session's state.
 type entry struct {
 	Session
-	put      time.Duration // when it was put in, in real time
-	seen     time.Duration // last heartbeat
+	put      time.Duration // when it was put in
+	seen     time.Duration // last heartbeat, plus the pauses since then
 	bucket   int64         // the bucket of its deadline
 	proposed bool          // its expiry is decided
 }
@@ -68,13 +68,7 @@ type Clock struct {
 	sessions map[jute.SessionID]*entry
 	buckets  map[int64]map[jute.SessionID]*entry
 	next     int64 // the next bucket to examine
-
-	// The clock's own time is real time minus all pauses: shift is their sum, pauseFrom and
-	// pauseTo bound the last one.
-	lastRun            time.Duration
-	shift              time.Duration
-	pauseFrom, pauseTo time.Duration
-	shiftBefore        time.Duration
+	lastRun  time.Duration
 }
 
 // New makes an empty clock that starts now.
@@ -88,18 +82,6 @@ func New(config Config, now time.Duration) *Clock {
 	}
 }
 
-// clockTime converts a real time into the clock's own. A time during the last pause counts as the
-// beginning of the pause.
-func (c *Clock) clockTime(t time.Duration) time.Duration {
-	switch {
-	case t >= c.pauseTo:
-		return t - c.shift
-	case t > c.pauseFrom:
-		return c.pauseFrom - c.shiftBefore
-	}
-	return t - c.shiftBefore
-}
-
 // Len is the number of sessions.
 func (c *Clock) Len() int { return len(c.sessions) }
 
@@ -107,7 +89,7 @@ func (c *Clock) Len() int { return len(c.sessions) }
 // its full timeout.
 func (c *Clock) Put(s Session, now time.Duration) {
 	c.Remove(s.ID)
-	e := &entry{Session: s, put: now, seen: c.clockTime(now)}
+	e := &entry{Session: s, put: now, seen: now}
 	c.sessions[s.ID] = e
 	c.schedule(e)
 }
@@ -125,12 +107,8 @@ func (c *Clock) Remove(id jute.SessionID) {
 // Touch records a heartbeat at the time seen, which may be in the past. It does not save a session
 // whose expiry was decided (in ZooKeeper: that is closing).
 func (c *Clock) Touch(id jute.SessionID, seen time.Duration) {
-	e, ok := c.sessions[id]
-	if !ok || e.proposed {
-		return
-	}
-	if t := c.clockTime(seen); t > e.seen {
-		e.seen = t
+	if e, ok := c.sessions[id]; ok && !e.proposed && seen > e.seen {
+		e.seen = seen
 		c.schedule(e)
 	}
 }
@@ -175,53 +153,40 @@ func (c *Clock) MemberSilent(member znode.MemberID, now time.Duration) {
 // it still exists after Retry.
 func (c *Clock) Expired(now time.Duration) []Expiry {
 	c.noticePause(now)
-	t := c.clockTime(now)
 	var out []Expiry
-	for ; c.next*int64(c.config.Bucket) <= int64(t); c.next++ {
+	for ; c.next*int64(c.config.Bucket) <= int64(now); c.next++ {
 		for _, e := range c.buckets[c.next] { // any order: sorted below
 			out = append(out, Expiry{e.ID, e.Generation})
-			e.proposed, e.seen = true, t+c.config.Retry-e.Timeout // its deadline is the next attempt
+			e.proposed, e.seen = true, now+c.config.Retry-e.Timeout // its deadline is the next attempt
 			c.schedule(e)
 		}
 	}
-	slices.SortFunc(out, func(a, b Expiry) int {
-		if a.Session < b.Session {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(out, func(a, b Expiry) int { return cmp.Compare(a.Session, b.Session) })
 	return out
 }
 
-// noticePause moves the clock if the call comes much later than the time that Next returned.
+// noticePause moves the deadlines if the call comes much later than the time that Next returned.
 func (c *Clock) noticePause(now time.Duration) {
-	if late := now - c.lastRun - c.config.Bucket; late > c.config.Lateness {
-		c.pauseFrom, c.pauseTo = c.lastRun, now
-		c.shiftBefore = c.shift
-		c.shift += late
-		if c.config.LongPause > 0 && late >= c.config.LongPause {
-			c.restart(c.clockTime(now))
+	if late := now - c.lastRun - c.config.Bucket; c.config.LongPause > 0 && late >= c.config.LongPause {
+		c.Unserved(now)
+	} else if late > c.config.Lateness {
+		for id, e := range c.sessions { // any order: each is independent
+			c.Touch(id, min(e.seen+late, now))
 		}
 	}
 	c.lastRun = now
 }
 
 // Unserved reports that clients may find no member that serves. Their timeouts begin again.
-func (c *Clock) Unserved(now time.Duration) { c.restart(c.clockTime(now)) }
-
-// restart gives each session its full timeout from t on, unless its expiry is decided.
-func (c *Clock) restart(t time.Duration) {
-	for _, e := range c.sessions { // any order: each is independent
-		if !e.proposed {
-			e.seen = t
-			c.schedule(e)
-		}
+func (c *Clock) Unserved(now time.Duration) {
+	for id := range c.sessions { // any order: each is independent
+		c.Touch(id, now)
 	}
 }
 
 // Next is how long after now Expired should be called again: never later than one bucket.
 func (c *Clock) Next(now time.Duration) time.Duration {
-	wait := time.Duration(c.next*int64(c.config.Bucket)) - c.clockTime(now)
+	wait := time.Duration(c.next*int64(c.config.Bucket)) - now
 	return min(max(wait, 0), c.config.Bucket)
 }
 

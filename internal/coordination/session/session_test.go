@@ -88,16 +88,15 @@ func TestSessionsOfADeadMember(t *testing.T) {
 	}
 }
 
-// TestTouchDuringPause: a heartbeat that another member received during this clock's pause counts
-// from the end of the pause.
+// TestTouchDuringPause: a heartbeat that another member received during this clock's pause does not take the pause back.
 func TestTouchDuringPause(t *testing.T) {
 	c := New(testConfig, 0)
 	c.Put(Session{ID: 1, Generation: 1, Timeout: 4 * time.Second}, 0)
 	runTo(c, 0, time.Second)
 	c.Expired(20 * time.Second)
-	c.Touch(1, 15*time.Second) // within the pause: as if seen at its beginning, 1 s
+	c.Touch(1, 15*time.Second)
 	when := runTo(c, 20*time.Second, 40*time.Second)
-	if at := when[1]; at < 23900*ms || at > 24200*ms {
+	if at := when[1]; at < 22900*ms || at > 23200*ms {
 		t.Errorf("expired at %v", at)
 	}
 }

@@ -210,7 +210,7 @@ func newRedial() background.Retry { return background.Retry{First: health.Redial
 func (ch *channel) connect() peers.Connection {
 	ch.works.Store(false)
 	refusals, redial := 0, newRedial()
-	var absentSince time.Time
+	var absence registry.Absence
 	for ch.ctx.Err() == nil {
 		ctx, cancel := ch.runner.WithTimeout(ch.ctx, ch.settings.SocketTimeout)
 		client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{Broker: new(int32(ch.broker))})
@@ -232,12 +232,7 @@ func (ch *channel) connect() peers.Connection {
 			ch.confirmed = false
 			ch.post(brokerRefused{ch.broker, ch.brokerEpoch})
 		}
-		switch now := ch.runner.Now(); {
-		case presence != registry.Absent:
-			absentSince = time.Time{}
-		case absentSince.IsZero():
-			absentSince = now
-		case now.Sub(absentSince) >= registry.DeathGrace:
+		if absence.Observe(presence, ch.runner.Now()) >= registry.DeathGrace {
 			ch.post(brokerDied{ch.broker, ch.brokerEpoch})
 		}
 		background.Sleep(ch.ctx, ch.runner, redial.Next())

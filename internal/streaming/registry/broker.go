@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -143,10 +144,8 @@ func (r *Registry) RegisterBroker(ctx context.Context, registration Registration
 	path := BrokerPath(broker.ID)
 	data := EncodeBroker(broker, registration.NowMs)
 	deadline := r.Runner.Now().Add(registration.WaitForExpiry)
-	var askedAt time.Time
-	asking, stop := context.WithCancel(ctx)
-	defer stop()
-	var other <-chan struct{} // closed when another broker with this id has answered; nil: not asked yet
+	retry := background.Retry{First: 50 * time.Millisecond, Last: 200 * time.Millisecond}
+	var absence Absence
 	for {
 		if mayCreate {
 			result := r.do(ctx, zkclient.Multi(zkclient.CreateEphemeral(path, nil), zkclient.SetData(path, data, 0)))
@@ -178,32 +177,35 @@ func (r *Registry) RegisterBroker(ctx context.Context, registration Registration
 			if err := r.do(ctx, zkclient.Delete(path, AnyVersion)).Err; err != nil && !errors.Is(err, ErrNoNode) {
 				return cluster.UnknownBrokerEpoch, fmt.Errorf("remove the old registration of broker %d: %w", broker.ID, err)
 			}
-		case r.Runner.Now().After(deadline) || isClosed(other):
-			return cluster.UnknownBrokerEpoch, takenError(broker, &current)
 		default:
-			if other == nil {
-				other, askedAt = r.ask(asking, &registration, &current), r.Runner.Now()
+			presence, _ := r.Presence(ctx, broker.ID, cluster.BrokerEpoch(current.Stat.Czxid)) // after an error it is untold
+			switch {
+			case r.Runner.Now().After(deadline):
+				return cluster.UnknownBrokerEpoch, takenError(broker, &current)
+			case absence.Observe(presence, r.Runner.Now()) >= reconnectMax:
+				err = r.EndLostSession(ctx, broker.ID)
+			case registration.answers(ctx, current.Data):
+				return cluster.UnknownBrokerEpoch, takenError(broker, &current)
+			}
+			if !retry.Failing() {
 				r.logger.Info("waiting until the old registration of this broker expires", "broker", broker.ID,
 					"session", fmt.Sprintf("0x%x", uint64(owner)), "atMost", registration.WaitForExpiry)
 			}
-			if err := r.awaitOrEnd(ctx, broker.ID, &current, askedAt); err != nil {
+			if err := cmp.Or(err, r.pause(ctx, retry.Next())); err != nil {
 				return cluster.UnknownBrokerEpoch, fmt.Errorf("register broker %d: %w", broker.ID, err)
 			}
 		}
 	}
 }
 
-// awaitOrEnd pauses for a registration with this broker's id that has not answered since askedAt. If it has no connection
-// to the ensemble either, its process has died, and its session is ended.
-func (r *Registry) awaitOrEnd(ctx context.Context, id cluster.BrokerID, current *zkclient.Result, askedAt time.Time) error {
-	if r.Runner.Now().Sub(askedAt) >= DeathGrace {
-		if presence, _ := r.Presence(ctx, id, cluster.BrokerEpoch(current.Stat.Czxid)); presence == Absent {
-			if err := r.EndLostSession(ctx, id); err != nil {
-				return err
-			}
-		}
-	}
-	return r.pause(ctx, DeathGrace/2)
+// reconnectMax is ample time for a running broker to return to an ensemble that serves. If the owner of a registration
+// has had no connection for so long, and does not answer at its address, its process has ended.
+const reconnectMax = time.Second
+
+// answers reports whether the broker of a registration runs at its address.
+func (r *Registration) answers(ctx context.Context, document []byte) bool {
+	registered, err := DecodeBroker(r.Broker.ID, document)
+	return err == nil && r.Runs != nil && r.Runs(ctx, &registered)
 }
 
 // SetEndpoints changes the addresses in the registration that this session owns. The broker epoch stays.
@@ -226,34 +228,6 @@ func (r *Registry) SetEndpoints(ctx context.Context, id cluster.BrokerID, endpoi
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
-}
-
-// ask returns a channel that is closed when the registered broker has answered. It asks again and
-// again, because the broker may be paused.
-func (r *Registry) ask(ctx context.Context, registration *Registration, current *zkclient.Result) <-chan struct{} {
-	answered := make(chan struct{})
-	registered, err := DecodeBroker(registration.Broker.ID, current.Data)
-	if registration.Runs == nil || err != nil {
-		return answered
-	}
-	r.Runner.Do(func() {
-		for !registration.Runs(ctx, &registered) {
-			if r.pause(ctx, 500*time.Millisecond) != nil {
-				return
-			}
-		}
-		close(answered)
-	})
-	return answered
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 // takenError says which broker has the id, and what to do.

@@ -42,6 +42,21 @@ func (r *Registry) Presence(ctx context.Context, id cluster.BrokerID, epoch clus
 	return PresenceUntold, nil
 }
 
+// Absence measures for how long a process has been Absent without a break.
+type Absence struct{ since time.Time }
+
+// Observe takes the latest presence, and returns that time.
+func (a *Absence) Observe(presence Presence, now time.Time) time.Duration {
+	if presence != Absent {
+		a.since = time.Time{}
+		return 0
+	}
+	if a.since.IsZero() {
+		a.since = now
+	}
+	return now.Sub(a.since)
+}
+
 // DeathGrace is how long the evidence of a broker's death must last before its session is ended. A broker that
 // runs connects again in less time.
 const DeathGrace = 100 * time.Millisecond

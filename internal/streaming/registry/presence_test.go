@@ -1,6 +1,8 @@
 package registry
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -49,7 +51,14 @@ func TestPresence(t *testing.T) {
 	client.Abandon()
 	expect(2, epoch, Absent)   // long before the session ends
 	_, successor := open(true) // as with a new disk, which lacks the saved session
-	epoch, err := successor.RegisterBroker(t.Context(), Registration{Broker: testBroker(2), WaitForExpiry: 20 * time.Second})
+	// A broker that answers at its address keeps its place, also while it has no connection to the ensemble.
+	_, err := successor.RegisterBroker(t.Context(), Registration{
+		Broker: testBroker(2), WaitForExpiry: 20 * time.Second, Runs: func(context.Context, *cluster.Broker) bool { return true },
+	})
+	if brokers, _ := ours.Brokers(t.Context(), false); !errors.Is(err, ErrNodeExists) || len(brokers) != 1 || brokers[0].Epoch != epoch {
+		t.Fatalf("a copy has got %v, and registered are %v", err, brokers)
+	}
+	epoch, err = successor.RegisterBroker(t.Context(), Registration{Broker: testBroker(2), WaitForExpiry: 20 * time.Second})
 	must.NoError(t, err)
 	must.NoError(t, ours.EndLostSession(t.Context(), 2))
 	expect(2, epoch, Present)
@@ -57,4 +66,16 @@ func TestPresence(t *testing.T) {
 	_, apache := open(false)
 	expect(3, register(3, apache), PresenceUntold)
 	expect(4, 1, Absent)
+}
+
+func TestAnAbsenceBeginsAgainAfterAReturn(t *testing.T) {
+	var absence Absence
+	for second, step := range []struct {
+		presence Presence
+		want     time.Duration
+	}{{Absent, 0}, {Absent, time.Second}, {Present, 0}, {Absent, 0}, {PresenceUntold, 0}, {Absent, 0}, {Absent, time.Second}} {
+		if got := absence.Observe(step.presence, time.Unix(int64(second), 0)); got != step.want {
+			t.Errorf("second %d: %v, want %v", second, got, step.want)
+		}
+	}
 }
