@@ -10,22 +10,20 @@ import (
 // order. Without the field, the list is empty.
 const AheadTag = 10030
 
-// EncodeAheadOf returns the value of AheadTag.
-func EncodeAheadOf(followers []BrokerID) (value []byte) {
-	for _, id := range followers {
+// AppendIDs encodes a list in a tagged field.
+func AppendIDs(value []byte, ids []BrokerID) []byte {
+	for _, id := range ids {
 		value = binary.BigEndian.AppendUint32(value, uint32(id))
 	}
 	return value
 }
 
-// DecodeAheadOf returns those of the replicas that a value of AheadTag names.
-func DecodeAheadOf(value []byte, replicas []BrokerID) (followers []BrokerID) {
+// DecodeIDs is the reverse of AppendIDs.
+func DecodeIDs(value []byte) (ids []BrokerID) {
 	for ; len(value) >= 4; value = value[4:] {
-		if id := BrokerID(binary.BigEndian.Uint32(value)); slices.Contains(replicas, id) && !slices.Contains(followers, id) {
-			followers = append(followers, id)
-		}
+		ids = append(ids, BrokerID(binary.BigEndian.Uint32(value)))
 	}
-	return followers
+	return ids
 }
 
 // AheadOfAll reports whether a leader is ahead of its whole ISR. Neither a silence nor a broken link then moves the partition.

@@ -1,6 +1,12 @@
 package cluster
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"time"
+)
+
+// KafkaSession is how long Kafka takes a silent broker for alive by default.
+const KafkaSession = 18 * time.Second
 
 // Eligible has the replicas that have left the ISR of a partition, and have every committed record even so: nothing is
 // committed while the list is not empty (KIP-966, eligible leader replicas). controller/outside_isr.go has the rules.
@@ -28,10 +34,7 @@ func (e Eligible) Encode() []byte {
 	if e.Silent {
 		data[8] = 1
 	}
-	for _, id := range e.Replicas {
-		data = binary.BigEndian.AppendUint32(data, uint32(id))
-	}
-	return data
+	return AppendIDs(data, e.Replicas)
 }
 
 // Tell adds EligibleTag to the tagged fields of a message to a leader, unless the list is empty.
@@ -47,9 +50,5 @@ func EligibleIn(tags interface{ Each(func(uint32, []byte)) }) (e Eligible, found
 	if len(data) < 9 {
 		return e, false
 	}
-	e.MinEnd, e.Silent = Offset(binary.BigEndian.Uint64(data)), data[8] == 1
-	for data = data[9:]; len(data) >= 4; data = data[4:] {
-		e.Replicas = append(e.Replicas, BrokerID(binary.BigEndian.Uint32(data)))
-	}
-	return e, true
+	return Eligible{Replicas: DecodeIDs(data[9:]), MinEnd: Offset(binary.BigEndian.Uint64(data)), Silent: data[8] == 1}, true
 }

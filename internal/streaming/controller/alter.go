@@ -157,8 +157,9 @@ func (c *isrChanges) parse(request *kmsg.AlterPartitionRequest, response *kmsg.A
 			if wanted, found := cluster.EligibleIn(&part.UnknownTags); found {
 				r.eligible = &wanted
 			}
-			if value, _ := cluster.Tagged(&part.UnknownTags, cluster.AheadTag); r.p != nil {
-				r.next.AheadOf = cluster.DecodeAheadOf(value, r.p.assignment.Replicas)
+			if value, found := cluster.Tagged(&part.UnknownTags, cluster.AheadTag); found && r.p != nil {
+				named := cluster.DecodeIDs(value)
+				r.next.AheadOf = filter(r.p.assignment.Replicas, func(id cluster.BrokerID) bool { return slices.Contains(named, id) })
 			}
 			for _, id := range part.NewISR {
 				r.next.ISR = append(r.next.ISR, cluster.BrokerID(id))

@@ -24,8 +24,8 @@ func (c *Controller) startDrain(drain *Drain, request *item) {
 		ctx, cancel := c.runner.WithTimeout(session, drain.limit)
 		defer cancel()
 		// Leaders that are ahead can take seconds. Until they are ready, the other partitions take records.
-		c.drain(ctx, drain, next.epoch, func(leader *drainedLeader) []cluster.TopicPartition { return leader.ahead })
-		c.drain(ctx, drain, next.epoch, func(leader *drainedLeader) []cluster.TopicPartition { return leader.all })
+		c.drain(ctx, drain, next.epoch, func(leader *drainedLeader) []*partition { return leader.ahead })
+		c.drain(ctx, drain, next.epoch, func(leader *drainedLeader) []*partition { return leader.all })
 		if !c.inbox.push(next) {
 			next.answer(next.refuse)
 		}
@@ -38,7 +38,7 @@ func (c *Controller) startDrain(drain *Drain, request *item) {
 }
 
 // drain asks all leaders again until none lags, which also renews their leases.
-func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.ControllerEpoch, of func(*drainedLeader) []cluster.TopicPartition) {
+func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.ControllerEpoch, of func(*drainedLeader) []*partition) {
 	retry := background.Retry{First: time.Millisecond, Last: 50 * time.Millisecond}
 	for ctx.Err() == nil && c.Active() && c.Epoch() == term {
 		c.runner.Each(len(drain.leaders), len(drain.leaders), func(i int) {
@@ -55,7 +55,7 @@ func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.Contr
 }
 
 // askToDrain has a connection of its own, so that it delays no LeaderAndIsr.
-func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, tps []cluster.TopicPartition) (lags, fails bool) {
+func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, parts []*partition) (lags, fails bool) {
 	ctx, cancel := c.runner.WithTimeout(ctx, drainAnswerMax)
 	defer cancel()
 	if leader.client == nil {
@@ -66,17 +66,7 @@ func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, tps 
 		}
 		leader.client = client
 	}
-	request := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: int32(cluster.DebugReplica)}
-	for i, tp := range tps {
-		if i == 0 || tps[i-1].Topic != tp.Topic {
-			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: tp.Topic})
-		}
-		topic := &request.Topics[len(request.Topics)-1]
-		topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{
-			Partition: tp.Partition, CurrentLeaderEpoch: int32(cluster.NoLeaderEpoch), Timestamp: cluster.DrainTimestamp,
-		})
-	}
-	response, err := leader.client.Do(ctx, request)
+	response, err := leader.client.Do(ctx, askLogs(parts, cluster.DrainTimestamp))
 	if err != nil {
 		return false, true
 	}

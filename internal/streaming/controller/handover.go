@@ -33,7 +33,7 @@ func (*Drain) event() {}
 
 type drainedLeader struct {
 	broker      cluster.Broker
-	all, ahead  []cluster.TopicPartition
+	all, ahead  []*partition // the shell reads only their names
 	client      peers.Connection
 	lags, fails bool
 }
@@ -69,8 +69,8 @@ func (s shared) afterDrain(parts []*partition, why intent, drain *Drain) {
 			leader = &drainedLeader{broker: s.brokers[p.state.Leader].Broker}
 			byID[p.state.Leader], drain.leaders = leader, append(drain.leaders, leader)
 		}
-		if leader.all = append(leader.all, p.tp); len(p.state.AheadOf) > 0 {
-			leader.ahead = append(leader.ahead, p.tp)
+		if leader.all = append(leader.all, p); len(p.state.AheadOf) > 0 {
+			leader.ahead = append(leader.ahead, p)
 		}
 	}
 	if len(drain.leaders) == 0 {

@@ -11,7 +11,7 @@ import (
 func sayAhead(w *world, followers ...cluster.BrokerID) {
 	state := w.state("t", 0)
 	event := alterRequest(w, state.Leader, state.LeaderEpoch, state.PartitionEpoch, state.ISR...)
-	event.request.Topics[0].Partitions[0].UnknownTags.Set(cluster.AheadTag, cluster.EncodeAheadOf(followers))
+	event.request.Topics[0].Partitions[0].UnknownTags.Set(cluster.AheadTag, cluster.AppendIDs(nil, followers))
 	w.step(event)
 }
 

@@ -278,11 +278,7 @@ func falseFirst(a, b bool) int {
 
 // ListOffsets with the replica id for debugging returns the end of the log, and not the high
 // watermark. Any replica answers it.
-const (
-	listOffsetsVersion = 7
-	debugReplica       = -2
-	latestTimestamp    = -1
-)
+const latestTimestamp = -1
 
 // ask asks for the ends of logs where only suspects could lead, unless it has asked already. It
 // drops the inquiries of other partitions. The requests leave after the news that was queued
@@ -350,21 +346,15 @@ func (q *inquiry) knows(b *broker) bool {
 	return ended && end.broker == b.Epoch && (!b.Ours || begun && begin.broker == b.Epoch)
 }
 
-// askLogs returns the request for one of the two questions: latestTimestamp or
-// cluster.EpochBeginTimestamp. They need two requests, because ListOffsets refuses a partition that
-// is named twice.
+// askLogs returns the request for one question: latestTimestamp, or a timestamp of package cluster. Each needs a request
+// of its own, because ListOffsets refuses a partition that is named twice.
 func askLogs(parts []*partition, question int64) *kmsg.ListOffsetsRequest {
-	request := kmsg.NewPtrListOffsetsRequest()
-	request.Version = listOffsetsVersion
-	request.ReplicaID = debugReplica
-	var current *kmsg.ListOffsetsRequestTopic
-	for _, p := range parts {
-		if current == nil || current.Topic != p.tp.Topic {
-			topic := kmsg.NewListOffsetsRequestTopic()
-			topic.Topic = p.tp.Topic
-			request.Topics = append(request.Topics, topic)
-			current = &request.Topics[len(request.Topics)-1]
+	request := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: int32(cluster.DebugReplica)}
+	for i, p := range parts {
+		if i == 0 || parts[i-1].tp.Topic != p.tp.Topic {
+			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.tp.Topic})
 		}
+		current := &request.Topics[len(request.Topics)-1]
 		asked := kmsg.NewListOffsetsRequestTopicPartition()
 		asked.Partition, asked.Timestamp = p.tp.Partition, question
 		current.Partitions = append(current.Partitions, asked)

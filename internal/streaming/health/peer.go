@@ -16,8 +16,8 @@ import (
 const (
 	// JVMPause is how long one of Apache's brokers may pause to collect garbage.
 	JVMPause = 2 * time.Second
-	// ApacheSession is how long its session outlasts it: 18 s by default, and a tick of ZooKeeper.
-	ApacheSession = 20 * time.Second
+	// ApacheSession is how long its session outlasts it, with a tick of ZooKeeper.
+	ApacheSession = cluster.KafkaSession + 2*time.Second
 	// FirstAnswer is how long a new connection may take until its first answer. A broker registers before it serves,
 	// and TCP can send a lost first packet twice more.
 	FirstAnswer = 5 * time.Second

@@ -10,16 +10,12 @@ import (
 // While the state of a partition lists eligible replicas outside the ISR, the controller may elect them. So the leader
 // commits nothing, whatever its own min.insync.replicas is, until the controller has ended the list at its request.
 
-// kafkaSession is how long Kafka keeps a silent broker in the ISR by default.
-const kafkaSession = 18 * time.Second
-
 // eligibleState is a leader's knowledge of that list.
 type eligibleState struct {
 	cluster.Eligible
-	since    Instant           // when the leader learned of it
-	reviewed bool              // the leader has asked for a change in this partition epoch
-	wanted   *cluster.Eligible // by the pending change, if that is a review
-	aloneTo  cluster.Offset    // the end of this leadership's records with acks=1 or 0
+	since    Instant        // when the leader learned of it
+	reviewed bool           // the leader has asked for a change in this partition epoch
+	aloneTo  cluster.Offset // the end of this leadership's records with acks=1 or 0
 }
 
 // adopt takes the list of a new partition epoch.
@@ -32,7 +28,7 @@ func (e *eligibleState) adopt(list cluster.Eligible, now Instant) {
 
 // expired reports whether Kafka would have dropped the replicas for their silence.
 func (e *eligibleState) expired(now Instant, settings *Settings) bool {
-	return time.Duration(now-e.since) >= min(kafkaSession, settings.LagTimeMax)
+	return time.Duration(now-e.since) >= min(cluster.KafkaSession, settings.LagTimeMax)
 }
 
 // AwaitsEligible reports whether an append with acks=all may begin in an ISR that is too small, and wait until silent
@@ -65,12 +61,12 @@ func (r *Replica) ReviewEligible(env *Environment) *Change {
 	committed := max(r.highWatermark, r.ledFrom) // an earlier leader may have committed all that this one began with
 	switch {
 	case r.EnoughReplicas(env.MinISR), dropped && e.aloneTo > r.highWatermark:
-		e.wanted = &cluster.Eligible{}
+		r.isr.eligible = &cluster.Eligible{}
 	case dropped && e.MinEnd != committed:
-		e.wanted = &cluster.Eligible{Replicas: e.Replicas, MinEnd: committed}
+		r.isr.eligible = &cluster.Eligible{Replicas: e.Replicas, MinEnd: committed}
 	default:
 		return nil
 	}
 	e.reviewed = true
-	return r.propose(review, slices.Clone(r.isr.committed))
+	return r.propose(restate, slices.Clone(r.isr.committed))
 }

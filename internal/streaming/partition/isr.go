@@ -29,10 +29,11 @@ type isrState struct {
 	committed []cluster.BrokerID // in order of joining; never sorted
 	pending   pendingKind
 	proposed  []cluster.BrokerID
-	sequence  uint64 // of the pending change; answers to earlier ones are ignored
-	refused   bool   // the controller refused the change; MaybeShrink repeats it
-	inDoubt   bool   // an attempt had no clear answer
-	withdrawn bool   // the leader asks for the committed set, but the proposed one still counts
+	sequence  uint64            // of the pending change; answers to earlier ones are ignored
+	refused   bool              // the controller refused the change; MaybeShrink repeats it
+	inDoubt   bool              // an attempt had no clear answer
+	withdrawn bool              // the leader asks for the committed set, but the proposed one still counts
+	eligible  *cluster.Eligible // see Change.Eligible
 
 	// Each change also says which followers lag (see lead).
 	proposedAheadOf []cluster.BrokerID
@@ -47,8 +48,7 @@ const (
 	expand
 	shrink
 	shrinkSilent // a shrink by DropSilent
-	review       // the ISR stays: see ReviewEligible
-	restate      // the committed set, by Weigh
+	restate      // the ISR stays: see Weigh and ReviewEligible
 )
 
 func (s *isrState) maximal() []cluster.BrokerID {
@@ -69,7 +69,7 @@ func (s *isrState) revert() {
 		s.aheadOf = nil
 	}
 	s.pending = noChange
-	s.proposed = nil
+	s.proposed, s.eligible = nil, nil
 	s.refused, s.inDoubt, s.withdrawn = false, false, false
 	s.sequence++
 }
@@ -87,7 +87,7 @@ type Change struct {
 	Withdraws      bool              // it leaves the ISR as it is
 	Silent         bool              // the removed members no longer fetch
 	Eligible       *cluster.Eligible // the list that the leader wants; nil: the controller decides
-	Restates       bool              // it changes only AheadOf
+	Restates       bool              // it changes only Eligible or AheadOf
 	AheadOf        []cluster.BrokerID
 }
 
@@ -104,13 +104,10 @@ func (r *Replica) currentChange() *Change {
 	change := &Change{
 		Sequence: r.isr.sequence, LeaderEpoch: r.leaderEpoch, PartitionEpoch: r.partitionEpoch,
 		ISR: slices.Clone(r.isr.proposed), Recovery: r.recovery, Expands: r.isr.pending == expand, Silent: r.isr.pending == shrinkSilent,
-		AheadOf: r.isr.proposedAheadOf, Restates: r.isr.pending == restate,
+		AheadOf: r.isr.proposedAheadOf, Eligible: r.isr.eligible, Restates: r.isr.pending == restate,
 	}
 	if r.isr.withdrawn {
 		change.ISR, change.Expands, change.Withdraws = slices.Clone(r.isr.committed), false, true
-	}
-	if r.isr.pending == review {
-		change.Eligible, change.Withdraws = r.eligible.wanted, true
 	}
 	for _, id := range change.ISR {
 		epoch := cluster.UnknownBrokerEpoch

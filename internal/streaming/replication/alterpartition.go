@@ -165,7 +165,7 @@ func (c *alterPartitionChannel) build(items []*isrChange) *kmsg.AlterPartitionRe
 			part.UnknownTags.Set(cluster.EligibleTag, item.Eligible.Encode())
 		}
 		if len(item.AheadOf) > 0 {
-			part.UnknownTags.Set(cluster.AheadTag, cluster.EncodeAheadOf(item.AheadOf))
+			part.UnknownTags.Set(cluster.AheadTag, cluster.AppendIDs(nil, item.AheadOf))
 		}
 		for i, id := range item.ISR {
 			part.NewISR = append(part.NewISR, int32(id))

@@ -215,9 +215,10 @@ func (h *hosted) changeDone(change *partition.Change, committed *cluster.Partiti
 	case err != nil:
 		h.m.logger.Log(context.Background(), level, "isr change refused", "topic", h.tp.Topic, "partition", h.tp.Partition,
 			"leaderEpoch", change.LeaderEpoch, "isr", change.ISR, "again", again != nil, "err", err)
+	case change.Eligible != nil:
 	case change.Restates:
 		h.m.logger.Info("followers that lag behind acks=1 changed", "topic", h.tp.Topic, "partition", h.tp.Partition, "lagging", change.AheadOf)
-	case change.Eligible == nil:
+	default:
 		h.m.logger.Info("isr changed", "topic", h.tp.Topic, "partition", h.tp.Partition,
 			"leaderEpoch", change.LeaderEpoch, "isr", committed.ISR, "partitionEpoch", committed.PartitionEpoch)
 	}
