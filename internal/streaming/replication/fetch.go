@@ -404,13 +404,15 @@ func closeSlices(results []FetchResult) {
 
 // noteSent records a response to a follower.
 func (op *fetchOp) noteSent(views []view, results []FetchResult) {
-	if !op.request.UnverifiedSender {
-		op.m.activity.answered(op.request.Replica, op.m.now())
-	}
+	size := 0
 	for i := range results {
 		if slice := results[i].Slice; slice != nil {
+			size += slice.Size()
 			op.m.throttles.sent(views[i].host, slice.Size())
 		}
+	}
+	if !op.request.UnverifiedSender {
+		op.m.activity.answered(op.request.Replica, op.m.now(), size)
 	}
 }
 

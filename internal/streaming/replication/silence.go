@@ -19,7 +19,16 @@ type fetchActivity struct {
 	waiting atomic.Int32 // fetches without a response
 	last    atomic.Int64 // partition.Instant of the last fetch or response
 	owed    atomic.Int64 // the same of the first response since the last fetch; 0: there is none
+	sentKiB atomic.Int64 // the records in the last response
+	perKiB  atomic.Int64 // how long the last large response has taken until the next fetch
 }
+
+// On a saturated link, a response is under way for seconds. A follower whose last large one was slow gets time for the
+// next. transferMax keeps a broken link within its guarantee.
+const (
+	largeKiB    = 256
+	transferMax = 6 * time.Second
+)
 
 // fetchActivities has an entry for each follower.
 type fetchActivities struct{ byID sync.Map }
@@ -45,11 +54,14 @@ func (p *fetchActivities) fetched(id cluster.BrokerID, now partition.Instant) {
 	follower := p.of(id)
 	follower.waiting.Add(1)
 	follower.owed.Store(0)
-	follower.last.Store(int64(now))
+	if sentAt, size := follower.last.Swap(int64(now)), follower.sentKiB.Swap(0); size >= largeKiB {
+		follower.perKiB.Store((int64(now) - sentAt) / size)
+	}
 }
 
-func (p *fetchActivities) answered(id cluster.BrokerID, now partition.Instant) {
+func (p *fetchActivities) answered(id cluster.BrokerID, now partition.Instant, size int) {
 	follower := p.of(id)
+	follower.sentKiB.Store(int64(size >> 10))
 	follower.last.Store(int64(now))
 	follower.owed.CompareAndSwap(0, int64(now))
 	follower.waiting.Add(-1)
@@ -65,15 +77,16 @@ func (p *fetchActivities) unconfirmedFor(id cluster.BrokerID, now partition.Inst
 	return 0
 }
 
-// silent reports whether a follower has sent no fetch since its last response, which was more than
-// limit ago.
+// silent reports whether a follower has sent no fetch since its last response, which should have
+// arrived more than limit ago.
 func (p *fetchActivities) silent(id cluster.BrokerID, now partition.Instant, limit time.Duration) bool {
 	known, found := p.byID.Load(id)
 	if !found {
 		return false
 	}
 	follower := known.(*fetchActivity)
-	return follower.waiting.Load() == 0 && time.Duration(int64(now)-follower.last.Load()) > limit
+	transfer := min(time.Duration(2*follower.sentKiB.Load()*follower.perKiB.Load()), transferMax)
+	return follower.waiting.Load() == 0 && time.Duration(int64(now)-follower.last.Load()) > transfer+limit
 }
 
 // anySilent reports whether any follower is silent, and whether one has become so recently. A broker that no

@@ -200,7 +200,7 @@ func TestAcks1WaitsOnlyWhileTheLeaderMayBeCutOff(t *testing.T) {
 		m.SetStatus(test.status)
 		for id, ago := range map[cluster.BrokerID]time.Duration{2: test.second, 3: test.third} {
 			if ago > 0 {
-				m.activity.answered(id, m.now()-partition.Instant(ago))
+				m.activity.answered(id, m.now()-partition.Instant(ago), 0)
 			}
 		}
 		if holds := len(c.produce(1, t0, AcksLeader, "a")) == 0; holds != test.holds {
@@ -216,7 +216,7 @@ func TestAcks1AlsoWaitsBelowMinInsyncReplicas(t *testing.T) {
 	c.elect(t0, 1, ids(1, 2), 1)
 	m := c.brokers[1].manager
 	m.SetStatus(health.Status{Lease: time.Hour})
-	m.activity.answered(2, m.now()-partition.Instant(time.Second))
+	m.activity.answered(2, m.now()-partition.Instant(time.Second), 0)
 	held := c.produce(1, t0, AcksLeader, "a")
 	if len(held) > 0 {
 		t.Error("it answers, although its follower could be elected")
