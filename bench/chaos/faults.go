@@ -63,6 +63,8 @@ const (
 	cutHold = 4500 * time.Millisecond
 	// silentHold begins when the others have continued.
 	silentHold = 8 * time.Second
+	// sessionHold outlasts a broker's session.
+	sessionHold = 23 * time.Second
 )
 
 // flushEach makes a broker sync each record before it acknowledges it.
@@ -82,6 +84,7 @@ var machineFaults = []*fault{
 	},
 	lasting(fault{name: "plug", title: "a machine loses power", action: rig.PowerOff, wholeMachine: true}),
 	lasting(fault{name: "freeze", title: "a server is frozen", action: rig.Freeze}),
+	{name: "long-freeze", title: "a broker is frozen for longer than its session", scope: broker, onlyAlone: true, action: rig.Freeze, hold: sessionHold},
 	lasting(fault{name: "disk-hangs", title: "a disk hangs", action: rig.Hang}),
 	lasting(fault{name: "port", title: "cut off from brokers and clients", scope: broker, action: rig.CutPort}),
 	lasting(fault{name: "peers", title: "cut off from the other brokers", scope: broker, action: rig.CutPeers}),
