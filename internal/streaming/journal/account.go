@@ -43,7 +43,7 @@ func (o *Overview) Account(since time.Time) Account {
 			if change.Rule.Lossy() {
 				a.Losses = append(a.Losses, Event{wave, change})
 			} else if doubt := change.doubt(); doubt != "" {
-				a.Doubt = doubt
+				a.Doubt = doubt + ", by " + wave.At.UTC().Format(time.DateTime) + " UTC" // it may be an earlier failover
 			}
 		}
 	}

@@ -241,6 +241,10 @@ func TestExplainLast(t *testing.T) {
 		{"all brokers restart", []Wave{wave(1, 0, election("a", 0, 1, 2, Restarted, InSync, 0), election("a", 1, 2, 1, Restarted, InSync, 0))}, nil, []string{
 			"Brokers 1 and 2 restarted at 2026-01-02 03:04:05 UTC, 60 s ago.", "2 partitions needed a new leader: a-0 and a-1.", "", "", "",
 		}},
+		{"all brokers had restarted before", []Wave{
+			wave(1, -2*time.Minute, election("a", 0, -1, 1, Leaderless, Furthest, 0)), wave(2, 0, election("a", 0, 1, 2, Silent, InSync, 0)),
+		}, nil, []string{"", "", "", "", "Whether acknowledged records are lost is not known: " + allDown +
+			", by 2026-01-02 03:02:05 UTC. All replicas are in sync now."}},
 		{"an unclean election", []Wave{wave(1, 0, election("a", 0, 1, 2, Lost, Unclean, 0))}, nil, []string{
 			"Broker 1 was lost at 2026-01-02 03:04:05 UTC, 60 s ago.", "",
 			"Taken over by broker 2 (1), though not in sync: no replica in sync was alive.",

@@ -184,11 +184,12 @@ func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*Clus
 // IsolatedBroker describes ClusterState.Isolated.
 const IsolatedBroker = "the broker that answers hears neither the coordinators nor the other brokers, so what it says can be outdated"
 
-// leadersWithout returns the leaders of the partitions of which an offset is not known.
+// leadersWithout returns the leaders of the partitions of which an offset is not known. A new leader tells none while its
+// ISR is too small to commit, which is a finding of its own.
 func (s *ClusterState) leadersWithout(offsets ...LogOffsets) (leaders []int32) {
 	for i := range s.Topics {
 		for _, p := range s.Topics[i].Partitions {
-			if slices.ContainsFunc(offsets, func(o LogOffsets) bool { return o.Of(p.Topic, p.Partition) < 0 }) {
+			if !s.Topics[i].RefusesAcksAll(&p) && slices.ContainsFunc(offsets, func(o LogOffsets) bool { return o.Of(p.Topic, p.Partition) < 0 }) {
 				leaders = append(leaders, p.Leader)
 			}
 		}

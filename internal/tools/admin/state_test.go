@@ -14,3 +14,13 @@ func TestABrokerWithoutAnAnswerStaysUnresponsive(t *testing.T) {
 		t.Errorf("got %+v", s.Unresponsive)
 	}
 }
+
+func TestAPartitionThatCannotCommitIsNoGapInTheChecks(t *testing.T) {
+	s := ClusterState{Topics: []Topic{{MinInSync: 2, Partitions: []Partition{
+		{Leader: 1, Replicas: []int32{1, 2}, InSync: []int32{1}},
+		{Leader: 2, Replicas: []int32{1, 2}, InSync: []int32{1, 2}},
+	}}}}
+	if leaders := s.leadersWithout(LogOffsets{}); len(leaders) != 1 || leaders[0] != 2 {
+		t.Errorf("got %v", leaders)
+	}
+}
