@@ -84,6 +84,19 @@ func TestOldEligibleReplicasOpen(t *testing.T) {
 	}
 }
 
+// TestOldLaggingFollowerOpens starts two killed brokers. The state of the partition, which has three records, was given
+// "ahead_of":[2]. last-start.json names a property.
+func TestOldLaggingFollowerOpens(t *testing.T) {
+	longtest.Slow(t)
+	dir := t.TempDir()
+	unpack(t, "b6f36154", "start", dir)
+	expectStart(t, Config{Data: dir}, "key=log.retention.ms")
+	producer := client(t, kgo.SeedBrokers(start(t, Config{Data: dir}).Kafka()...))
+	if record, err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "old"}).First(); err != nil || record.Offset != 3 {
+		t.Errorf("the next record is at %d, %v", record.Offset, err)
+	}
+}
+
 // TestOldDeletedEpochsOpen creates a topic again that was deleted in leader epoch 6483.
 func TestOldDeletedEpochsOpen(t *testing.T) {
 	dir := t.TempDir()
