@@ -20,10 +20,10 @@ type fetchActivity struct {
 	last    atomic.Int64 // partition.Instant of the last fetch or response
 	owed    atomic.Int64 // the same of the first response since the last fetch; 0: there is none
 	sentKiB atomic.Int64 // the records in the last response
-	perKiB  atomic.Int64 // how long the last large response has taken until the next fetch
+	perKiB  atomic.Int64 // how long the last large responses have taken until the next fetch
 }
 
-// On a saturated link, a response is under way for seconds. A follower whose last large one was slow gets time for the
+// On a saturated link, a response is under way for seconds. A follower whose last large ones were slow gets time for the
 // next. transferMax keeps a broken link within its guarantee.
 const (
 	largeKiB    = 256
@@ -55,7 +55,8 @@ func (p *fetchActivities) fetched(id cluster.BrokerID, now partition.Instant) {
 	follower.waiting.Add(1)
 	follower.owed.Store(0)
 	if sentAt, size := follower.last.Swap(int64(now)), follower.sentKiB.Swap(0); size >= largeKiB {
-		follower.perKiB.Store((int64(now) - sentAt) / size)
+		took := min(int64(now)-sentAt, int64(transferMax))
+		follower.perKiB.Store(max(took/size, follower.perKiB.Load()/2)) // a second connection can fetch before the response is through
 	}
 }
 
