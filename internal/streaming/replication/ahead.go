@@ -1,8 +1,10 @@
 package replication
 
 import (
+	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -66,4 +68,16 @@ func (h *hosted) drain() error {
 		return kerr.OffsetNotAvailable
 	}
 	return nil
+}
+
+// refusalDelay lets a few retries outlast a long drain. It also delays the later responses on the producer's connection.
+const refusalDelay = 2 * time.Second
+
+// refuseLaterLocked refuses a part during a drain. The answer waits for the next leader, because some producers give a
+// record up after three retries within 0.3 s.
+func (op *appendOp) refuseLaterLocked(part int, h *hosted) {
+	op.refuse(part, errNotLeader)
+	op.open.Add(1)
+	op.tokens[part], op.hold = appendToken{op: op, part: part, refused: true}, max(op.hold, min(refusalDelay, op.request.Timeout/2))
+	h.replica.Await(math.MaxInt64, &op.tokens[part])
 }

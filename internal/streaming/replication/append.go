@@ -51,6 +51,7 @@ type appendToken struct {
 	op        *appendOp
 	part      int
 	completed bool
+	refused   bool // see refuseLaterLocked
 	doubt     doubt
 }
 
@@ -126,10 +127,15 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 
 	alone := op.request.Acks == AcksLeader && op.request.Origin == commitlog.Client
 	h.mu.Lock()
+	if alone && h.usableLocked() == nil && h.replica.Draining(op.m.now()) {
+		op.refuseLaterLocked(part, h)
+		h.mu.Unlock()
+		return
+	}
 	err := h.usableLocked()
 	switch {
 	case err != nil:
-	case !h.replica.IsLeader(), h.held.Load(), alone && h.replica.Draining(op.m.now()):
+	case !h.replica.IsLeader(), h.held.Load():
 		err = errNotLeader
 	case noRoom, op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR) && !h.replica.AwaitsEligible(h.minISR, h.m.now()):
 		err = kerr.NotEnoughReplicas
@@ -243,7 +249,9 @@ func (op *appendOp) expire() {
 		}
 		h, err, hold := op.hosts[i], error(kerr.RequestTimedOut), time.Duration(0)
 		h.mu.Lock()
-		if op.request.Acks == AcksLeader && h.replica.IsLeader() {
+		if token.refused {
+			err = errNotLeader
+		} else if op.request.Acks == AcksLeader && h.replica.IsLeader() {
 			if hold = h.holdLocked(op.m.doubt()); hold == 0 {
 				err = nil
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/partition"
@@ -206,6 +207,37 @@ func TestAcks1WaitsOnlyWhileTheLeaderMayBeCutOff(t *testing.T) {
 		if holds := len(c.produce(1, t0, AcksLeader, "a")) == 0; holds != test.holds {
 			t.Errorf("%s: it holds the answer: %v", name, holds)
 		}
+	}
+}
+
+func TestADrainingLeaderRefusesWhenTheNextOneIsKnown(t *testing.T) {
+	c := newTestCluster(t, 3, nil)
+	c.elect(t0, 1, ids(1, 2, 3))
+	c.mustProduce(1, t0, "a")
+	h := c.brokers[1].manager.partitions.get(t0)
+	if err := h.drain(); err != nil {
+		t.Fatal(err)
+	}
+	refused := c.produce(1, t0, AcksLeader, "b")
+	if len(refused) > 0 {
+		t.Error("the producer would use up its retries")
+	}
+	c.mustProduce(1, t0, "c") // it does not queue after the refused one
+	c.elect(t0, 2, ids(1, 2, 3))
+	if got := c.await(refused); !errors.Is(got.Err, errNotLeader) || got.Leader.Leader != 2 || h.log.EndOffset() != 2 {
+		t.Errorf("got %+v, and the log ends at %d", got, h.log.EndOffset())
+	}
+}
+
+func TestADrainWithoutAnElectionAcknowledgesNothingThatItRefused(t *testing.T) {
+	longtest.Slow(t)
+	c := newTestCluster(t, 3, nil)
+	c.elect(t0, 1, ids(1, 2, 3))
+	if err := c.brokers[1].manager.partitions.get(t0).drain(); err != nil {
+		t.Fatal(err)
+	}
+	if got := c.await(c.produce(1, t0, AcksLeader, "a")); !errors.Is(got.Err, errNotLeader) {
+		t.Errorf("got %+v", got)
 	}
 }
 
