@@ -256,7 +256,7 @@ func (c *Client) Versions(ctx context.Context) (map[int16]VersionRange, error) {
 }
 
 func versionsRequest() *kmsg.ApiVersionsRequest {
-	return &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "understudy", ClientSoftwareVersion: "1"}
+	return &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: SoftwareName, ClientSoftwareVersion: "1"}
 }
 
 // NegotiateMax returns the highest version of an API key that the broker serves, and that is not

@@ -68,6 +68,7 @@ type conn struct {
 	spared     atomic.Bool                            // others were disconnected since its last records
 	seesClose  bool                                   // the client reads even if it expects no answer; owned by the reader
 	librdkafka atomic.Bool
+	understudy atomic.Bool // see Request.FromUnderstudy
 
 	mu struct {
 		sync.Mutex

@@ -37,6 +37,7 @@ func (c *conn) noteUse(request kmsg.Request) {
 		}
 		if request.Version >= 3 {
 			c.librdkafka.Store(isLibrdkafka(request))
+			c.understudy.Store(request.ClientSoftwareName == SoftwareName)
 			c.seesClose = c.librdkafka.Load() || request.ClientSoftwareName == "apache-kafka-java"
 		}
 		return
@@ -60,6 +61,14 @@ func isLibrdkafka(request *kmsg.ApiVersionsRequest) bool {
 
 // FromLibrdkafka reports whether the client has named that library on this connection.
 func (r *Request) FromLibrdkafka() bool { return r.conn != nil && r.conn.librdkafka.Load() }
+
+// SoftwareName is what our brokers and tools call themselves in ApiVersions.
+const SoftwareName = "understudy"
+
+// FromUnderstudy reports whether the client has given SoftwareName on this connection, or is this process.
+func (r *Request) FromUnderstudy() bool {
+	return r.conn != nil && (r.conn.own || r.conn.understudy.Load())
+}
 
 // Tie notes that the client uses a partition. A connection remembers one that stays at this broker.
 func (r *Request) Tie(tp cluster.TopicPartition, stays func(cluster.TopicPartition) bool) {

@@ -7,25 +7,22 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
-	"unicode"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"understudy/internal/platform/socket"
 	"understudy/internal/process/config"
-	"understudy/internal/security/keystore"
+	"understudy/internal/process/profile"
+	"understudy/internal/streaming/wire"
 	"understudy/internal/tools/schemaregistry"
 )
 
@@ -62,18 +59,18 @@ func ConnectionTo(cluster string) (Connection, error) {
 		}
 		path = filepath.Join(dir, "understudy", cluster+".properties")
 	}
-	properties, err := ReadProperties(path)
+	properties, err := profile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Connection{}, fmt.Errorf("there is no cluster %s: give HOST:PORT, a file with client properties, or write a profile into %s", cluster, path)
 	}
 	if err != nil {
 		return Connection{}, err
 	}
-	profile, err := filepath.Abs(path)
+	absolute, err := filepath.Abs(path)
 	if err != nil {
 		return Connection{}, err
 	}
-	to := Connection{Servers: properties["bootstrap.servers"], Properties: properties, ZooKeeper: map[string]string{}, Profile: profile}
+	to := Connection{Servers: properties["bootstrap.servers"], Properties: properties, ZooKeeper: map[string]string{}, Profile: absolute}
 	delete(properties, "bootstrap.servers")
 	for name, value := range properties {
 		if config.IsZooKeeperClientKey(name) {
@@ -85,37 +82,6 @@ func ConnectionTo(cluster string) (Connection, error) {
 		return Connection{}, fmt.Errorf("%s: add the addresses of brokers, bootstrap.servers=HOST:PORT", path)
 	}
 	return to, nil
-}
-
-// ReadProperties reads a file of client properties. No file has none.
-func ReadProperties(path string) (map[string]string, error) {
-	if path == "" {
-		return map[string]string{}, nil
-	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	properties, err := config.ParseProperties(data)
-	if err == nil {
-		err = config.ResolveProviders(properties)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	for name, value := range properties {
-		properties[name] = TrimProperty(name, value)
-	}
-	return properties, nil
-}
-
-// TrimProperty removes the spaces around a value as Java's ConfigDef does, also with passwords. The console tools take
-// their separators and markers as they are.
-func TrimProperty(name, value string) string {
-	if strings.HasSuffix(name, ".separator") || slices.Contains([]string{"headers.delimiter", "null.marker", "null.literal"}, name) {
-		return value
-	}
-	return strings.TrimSpace(value)
 }
 
 // Client is a connection to a cluster, with kadm's functions for administration.
@@ -139,12 +105,12 @@ func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error
 	if err != nil {
 		return nil, err
 	}
-	_ = socket.Await(context.Background(), addresses(c.Servers)) // ping reports a failure
+	_ = socket.Await(context.Background(), profile.Addresses(c.Servers)) // ping reports a failure
 	requests, dials, err := newRequests(dial, append(options, more...))
 	if err != nil {
 		return nil, err
 	}
-	seeds, err := ping(requests, addresses(c.Servers))
+	seeds, err := ping(requests, profile.Addresses(c.Servers))
 	if err != nil {
 		requests.Close()
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {
@@ -171,121 +137,22 @@ func retryTimeout(key int16) time.Duration {
 	return RequestTimeout
 }
 
-// The properties that a tool understands. Those that begin like unsafe are refused otherwise,
-// because without them the tool would use another protection than the user wants.
-var (
-	understood = []string{
-		"bootstrap.servers", "client.id", "security.protocol", "sasl.mechanism", "sasl.jaas.config", "sasl.kerberos.service.name",
-		"ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.certificates", "ssl.truststore.type",
-		"ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.keystore.type",
-		"ssl.key.password", "ssl.endpoint.identification.algorithm", "ssl.protocol", "ssl.enabled.protocols", "ssl.cipher.suites",
-	}
-	// Those that begin like harmless tune Java's classes, or how a program that runs for long renews its login.
-	harmless = []string{
-		"sasl.login.refresh.", "sasl.login.retry.", "sasl.login.connect.", "sasl.login.read.", "sasl.oauthbearer.",
-		"sasl.kerberos.kinit.", "sasl.kerberos.ticket.", "sasl.kerberos.min.",
-		"ssl.keymanager.", "ssl.trustmanager.", "ssl.secure.random.",
-		// These are for brokers. Java's clients ignore them.
-		"ssl.client.auth", "ssl.principal.", "sasl.enabled.", "sasl.mechanism.", "sasl.kerberos.principal.", "security.inter.",
-	}
-	unsafe = []string{"ssl.", "sasl.", "security."}
-)
-
 func (c Connection) options(warnings io.Writer) ([]kgo.Opt, dialer, error) {
-	for _, name := range slices.Sorted(maps.Keys(c.Properties)) {
-		begins := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
-		switch {
-		case slices.Contains(understood, name), c.Properties[name] == "", slices.ContainsFunc(harmless, begins), schemaregistry.IsProperty(name):
-		case slices.ContainsFunc(unsafe, begins):
-			return nil, nil, fmt.Errorf("the client property %s is not supported; remove it, or use Apache's tool", name)
-		default:
+	security, err := profile.SecurityOf(c.Properties, slog.New(slog.NewTextHandler(warnings, nil)))
+	for _, name := range security.Unused {
+		if !schemaregistry.IsProperty(name) {
 			fmt.Fprintf(warnings, "WARN: the client property %s has no effect here\n", name)
 		}
 	}
 	options := []kgo.Opt{
-		kgo.SeedBrokers(addresses(c.Servers)...), kgo.RetryTimeoutFn(retryTimeout), kgo.RequestRetries(30),
+		kgo.SeedBrokers(profile.Addresses(c.Servers)...), kgo.RetryTimeoutFn(retryTimeout), kgo.RequestRetries(30),
+		kgo.SoftwareNameAndVersion(wire.SoftwareName, "1"), // a fenced cluster serves no other client
 	}
 	if id := c.Properties["client.id"]; id != "" {
 		options = append(options, kgo.ClientID(id))
 	}
-	dial := socket.Dial
-	protocol := strings.ToUpper(c.Properties["security.protocol"])
-	switch protocol {
-	case "", "PLAINTEXT", "SASL_PLAINTEXT":
-	case "SSL", "SASL_SSL":
-		encrypted, err := c.encrypted(slog.New(slog.NewTextHandler(warnings, nil)))
-		if err != nil {
-			return nil, nil, err
-		}
-		dial = encrypted.Dial
-	default:
-		return nil, nil, fmt.Errorf("security.protocol=%s: use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
+	if security.Login != nil {
+		options = append(options, kgo.SASL(security.Login))
 	}
-	if strings.HasPrefix(protocol, "SASL_") {
-		login, err := c.login()
-		if err != nil {
-			return nil, nil, err
-		}
-		options = append(options, login)
-	}
-	return options, dial, nil
-}
-
-// addresses splits bootstrap.servers. Java's clients take an empty item, and a protocol before the host.
-func addresses(servers string) []string {
-	items := strings.FieldsFunc(servers, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
-	for i, item := range items {
-		if _, address, found := strings.Cut(item, "://"); found {
-			items[i] = address
-		}
-	}
-	return items
-}
-
-// encrypted returns the endpoint that connects with TLS.
-func (c Connection) encrypted(logger *slog.Logger) (*keystore.Endpoint, error) {
-	text := func(name string) string { return c.Properties[name] }
-	encryption := keystore.TLS{Keys: keystore.Files{
-		KeyPath: text("ssl.keystore.location"), KeyPassword: text("ssl.keystore.password"), EntryPassword: text("ssl.key.password"),
-		TrustPath: text("ssl.truststore.location"), TrustPassword: text("ssl.truststore.password"), TrustPEM: text("ssl.truststore.certificates"),
-	}}
-	if key := text("ssl.keystore.key"); key != "" {
-		encryption.Keys.KeyPEM = key + "\n" + text("ssl.keystore.certificate.chain")
-	}
-	algorithm, given := c.Properties["ssl.endpoint.identification.algorithm"]
-	encryption.SkipHostname = given && algorithm == ""
-	if err := config.ClientTLS(c.Properties, &encryption); err != nil {
-		return nil, err
-	}
-	return keystore.NewEndpoint(encryption, logger)
-}
-
-func (c Connection) login() (kgo.Opt, error) {
-	module, err := config.ClientLogin(c.Properties["sasl.jaas.config"], os.Getenv)
-	if err != nil {
-		return nil, fmt.Errorf(`sasl.jaas.config: %w; write MODULE required username="NAME" password="PASSWORD";`, err)
-	}
-	mechanism := c.Properties["sasl.mechanism"]
-	if mechanism == "GSSAPI" || mechanism == "" && module["username"] == "" { // Java's default
-		login, err := c.tickets(module)
-		if err != nil {
-			return nil, err
-		}
-		return kgo.SASL(login), nil
-	}
-	user, password := module["username"], module["password"]
-	if user == "" {
-		return nil, errors.New(`sasl.jaas.config: write MODULE required username="NAME" password="PASSWORD";`)
-	}
-	byScram := scram.Auth{User: user, Pass: password, IsToken: strings.EqualFold(module["tokenauth"], "true")}
-	switch mechanism {
-	case "PLAIN":
-		return kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()), nil
-	case "SCRAM-SHA-256":
-		return kgo.SASL(byScram.AsSha256Mechanism()), nil
-	case "SCRAM-SHA-512":
-		return kgo.SASL(byScram.AsSha512Mechanism()), nil
-	default:
-		return nil, fmt.Errorf("sasl.mechanism=%s: use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or GSSAPI", mechanism)
-	}
+	return options, security.Dial, err
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"understudy/internal/checks/must"
+	"understudy/internal/process/profile"
 )
 
 func TestClientFilesAsPeopleHaveThem(t *testing.T) {
@@ -24,7 +25,7 @@ func TestClientFilesAsPeopleHaveThem(t *testing.T) {
 		must.NoError(t, os.WriteFile(path, []byte("bootstrap.servers=SASL_SSL://a:1, b:2,\n"+text), 0o600))
 		to, err := ConnectionTo(path)
 		must.NoError(t, err)
-		if got := addresses(to.Servers); !slices.Equal(got, []string{"a:1", "b:2"}) {
+		if got := profile.Addresses(to.Servers); !slices.Equal(got, []string{"a:1", "b:2"}) {
 			t.Errorf("the brokers are %q", got)
 		}
 		var warnings strings.Builder

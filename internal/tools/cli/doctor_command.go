@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"understudy/internal/process/config"
+	"understudy/internal/process/profile"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli/tools"
 	"understudy/internal/tools/doctor"
@@ -73,7 +74,7 @@ func (t *target) examine(cmd *cobra.Command) (found doctor.Findings, healthy str
 	}
 	if err == nil {
 		// Client properties name a cluster. Other files configure a server.
-		if properties, err := admin.ReadProperties(t.cluster); err != nil || !isProfile(properties) {
+		if properties, err := profile.Read(t.cluster); err != nil || !isProfile(properties) {
 			found, err := doctor.DiagnoseFile(t.cluster)
 			return found, healthy, err
 		}

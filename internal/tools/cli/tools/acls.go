@@ -113,7 +113,7 @@ func runACLs(ctx context.Context, terminal Terminal, args *arguments) error {
 		return printACLs(ctx, terminal, args, client, resources)
 	}
 	// All questions share one reader, because it reads ahead. It starts with the first question.
-	nextAnswer, stop := iter.Pull2(readLines(ctx, terminal, func() string { return "" }))
+	nextAnswer, stop := iter.Pull2(ReadLines(ctx, terminal, func() string { return "" }))
 	defer stop()
 	const partly = "changed the ACLs of %s"
 	var changed []string

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"understudy/internal/process/profile"
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -42,7 +43,7 @@ func runCluster(ctx context.Context, terminal Terminal, args *arguments) error {
 			return err
 		}
 	}
-	properties, err := admin.ReadProperties(args.text("config"))
+	properties, err := profile.Read(args.text("config"))
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"understudy/internal/process/profile"
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -213,7 +214,7 @@ func toolAltersSettings(ctx context.Context, terminal Terminal, args *arguments,
 	if args.has("add-config") {
 		added, err = parseSettings(args.text("add-config"))
 	} else {
-		added, err = admin.ReadProperties(args.text("add-config-file"))
+		added, err = profile.Read(args.text("add-config-file"))
 	}
 	if err != nil {
 		return usageError(err.Error())

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"understudy/internal/process/profile"
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -47,7 +48,7 @@ func runConsumerPerformance(ctx context.Context, terminal Terminal, args *argume
 	if interval <= 0 {
 		return errors.New("Reporting interval must be greater than 0.")
 	}
-	properties, err := admin.ReadProperties(args.text("consumer.config"))
+	properties, err := profile.Read(args.text("consumer.config"))
 	if err != nil {
 		return err
 	}

@@ -154,7 +154,7 @@ func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, cl
 		}))
 	})
 	stopped := func() error {
-		for line, err := range readLines(ctx, terminal, func() string { return ">" }) {
+		for line, err := range ReadLines(ctx, terminal, func() string { return ">" }) {
 			if err != nil {
 				return err
 			}

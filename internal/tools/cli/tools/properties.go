@@ -5,19 +5,19 @@ import (
 	"slices"
 	"strings"
 
-	"understudy/internal/tools/admin"
+	"understudy/internal/process/profile"
 )
 
 // properties returns the properties of a file, which one option names, and of KEY=VALUE, which
 // another option has. The latter take precedence.
 func (a *arguments) properties(file, pairs string) (map[string]string, error) {
-	properties, err := admin.ReadProperties(a.text(file))
+	properties, err := profile.Read(a.text(file))
 	if err != nil {
 		return nil, err
 	}
 	for _, pair := range a.all(pairs) {
 		name, value, _ := strings.Cut(pair, "=")
-		properties[name] = admin.TrimProperty(name, value)
+		properties[name] = profile.Trim(name, value)
 	}
 	return properties, nil
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/tools/admin"
+	"understudy/internal/process/profile"
 )
 
 func TestWrongWordsInPropertiesAreRefused(t *testing.T) {
@@ -38,7 +38,7 @@ func TestWrongWordsInPropertiesAreRefused(t *testing.T) {
 
 func TestSeparatorsKeepTheirSpaces(t *testing.T) {
 	for name, want := range map[string]string{"acks": "1", "key.separator": "\t1 ", "headers.delimiter": "\t1 ", "null.literal": "\t1 "} {
-		if got := admin.TrimProperty(name, "\t1 "); got != want {
+		if got := profile.Trim(name, "\t1 "); got != want {
 			t.Errorf("%s is %q, want %q", name, got, want)
 		}
 	}

@@ -76,9 +76,9 @@ func IsTerminal(stream any) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// readLines yields the lines of the input, without their ends, until ctx ends. On a terminal, it shows
+// ReadLines yields the lines of the input, without their ends, until ctx ends. On a terminal, it shows
 // a prompt before each.
-func readLines(ctx context.Context, terminal Terminal, prompt func() string) iter.Seq2[string, error] {
+func ReadLines(ctx context.Context, terminal Terminal, prompt func() string) iter.Seq2[string, error] {
 	type line struct {
 		text string
 		err  error

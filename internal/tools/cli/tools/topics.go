@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"understudy/internal/process/profile"
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -151,7 +152,7 @@ func runTopics(ctx context.Context, terminal Terminal, args *arguments) error {
 // connectTool connects to the brokers of --bootstrap-server, with the properties of a file that
 // another option names.
 func connectTool(terminal Terminal, args *arguments, file string) (*admin.Client, error) {
-	properties, err := admin.ReadProperties(args.text(file))
+	properties, err := profile.Read(args.text(file))
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"understudy/internal/process/profile"
 	"understudy/internal/tools/admin"
 
 	"understudy/internal/coordination/jute"
@@ -74,7 +75,7 @@ func zookeeperShellTool() *Tool {
 // shellClient returns how to connect, with the properties in an environment variable for Java and in a
 // file.
 func shellClient(variable, file string) (zkclient.Config, error) {
-	properties, err := admin.ReadProperties(file)
+	properties, err := profile.Read(file)
 	if err != nil {
 		return zkclient.Config{}, err
 	}
@@ -136,7 +137,7 @@ func runShell(ctx context.Context, terminal Terminal, client zkclient.Config, co
 		}
 		return fmt.Sprintf("[zk: %s(%s) %d] ", client.Servers, state, count)
 	}
-	for line, err := range readLines(ctx, terminal, prompt) {
+	for line, err := range ReadLines(ctx, terminal, prompt) {
 		if err != nil {
 			return err
 		}

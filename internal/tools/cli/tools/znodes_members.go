@@ -13,6 +13,7 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/process/profile"
 	"understudy/internal/tools/admin"
 )
 
@@ -51,7 +52,7 @@ func shellReconfigures(ctx context.Context, s *shell, options map[string]string,
 		return fmt.Errorf("-v %s: give the version as config prints it", options["v"])
 	}
 	if has(options, "f") {
-		lines, err := admin.ReadProperties(options["f"])
+		lines, err := profile.Read(options["f"])
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package admin
+package profile
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ type tickets struct {
 	service string // the first part of the brokers' principals
 }
 
-func (c Connection) tickets(module map[string]string) (*tickets, error) {
-	service := cmp.Or(c.Properties["sasl.kerberos.service.name"], module["serviceName"])
+func ticketsOf(properties, module map[string]string) (sasl.Mechanism, error) {
+	service := cmp.Or(properties["sasl.kerberos.service.name"], module["serviceName"])
 	if service == "" || module["keyTab"] == "" || module["principal"] == "" {
 		return nil, errors.New(`sasl.mechanism=GSSAPI: set sasl.kerberos.service.name, and sasl.jaas.config to MODULE required keyTab="FILE" principal="NAME";`)
 	}
