@@ -104,6 +104,14 @@ func chainOf(identity *tls.Certificate) (chain []*x509.Certificate) {
 	return chain
 }
 
+// Covers reports whether one of the endpoint's own certificates is for a host.
+func (e *Endpoint) Covers(host string) bool {
+	return slices.ContainsFunc(e.keys.Store().Certificates, func(c tls.Certificate) bool {
+		chain := chainOf(&c)
+		return len(chain) > 0 && VerifyHost(chain[0], host) == nil
+	})
+}
+
 // VerifyHost checks that a certificate is for a host. Like Java, it uses the common name unless the certificate has an
 // alternative name of a host, and lets a star be a part of the first label (kafka-*.example.com).
 func VerifyHost(certificate *x509.Certificate, host string) error {

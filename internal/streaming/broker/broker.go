@@ -31,6 +31,7 @@ import (
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/serviceaddress"
+	"understudy/internal/streaming/standby"
 	"understudy/internal/streaming/statemachine/host"
 	"understudy/internal/streaming/tiering"
 	"understudy/internal/streaming/txn"
@@ -60,6 +61,7 @@ type Broker struct {
 	server      *wire.Server
 	replicas    *replication.Manager
 	tier        *tiering.Tier // nil without tiered storage
+	standby     *standby.Standby
 	controller  *controller.Controller
 	witness     *witness.Witness
 	failedDials *witness.FailedDials
@@ -223,6 +225,9 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	}
 	m.startReplication()
 	b.attachTier()
+	if err := b.loadStandby(ctx); err != nil {
+		return err
+	}
 	b.startCoordinators()
 	for i, listener := range b.listeners {
 		b.server.Serve(listener, b.config.Listeners[i].Listener)
@@ -384,7 +389,7 @@ func (b *Broker) startHandlers() {
 		Witness: b.witness, Network: b.outside.Network, Ping: b.outside.Ping, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
 		Verifier: b.verifier, NewProducerID: b.newProducerID, Authenticator: b.authenticator, Authorizer: b.config.Authorizer,
 		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode, TierStatus: b.tier.Status, TierTask: b.tier.Perform,
-		WayBack: b.wayBack, Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
+		WayBack: b.wayBack, Standby: b.standby, Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
 	})
 }
 
@@ -567,9 +572,11 @@ func (b *Broker) startController() error {
 		b.configs.OnEvent(event)
 		b.tokenChanges.OnEvent(event)
 		b.authorizer.OnEvent(event)
+		b.standby.OnEvent(event)
 	}})
 	b.authorizer.OnEvent(zkclient.Event{}) // for changes since it read the lists
 	b.background.Loop(b.configs.Run)
+	b.standby.Start()
 	b.controller.Start()
 	b.witness.Start()
 	return nil
@@ -632,6 +639,7 @@ func (b *Broker) teardown(ctx context.Context) error {
 	for _, listener := range b.listeners {
 		_ = listener.Close()
 	}
+	b.standby.Close()
 	b.tier.Close()
 	b.stopCoordinators()
 	if b.replicas != nil {

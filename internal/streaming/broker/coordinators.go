@@ -61,12 +61,13 @@ func (b *Broker) startCoordinators() {
 		LoadBufferBytes: b.config.OffsetsLoadBufferBytes,
 		ExpiryInterval:  b.config.OffsetsRetentionCheckInterval,
 		MessageMaxBytes: b.config.MessageMaxBytes,
+		Promotion:       b.standby.Promotion,
 		Logger:          b.logger,
 		Runner:          runner,
 		UUID:            b.outside.UUID,
 	})
 	b.kafka4.CheckOffsets(runner, b.logs, b.sizes.Of(group.Topic), b.logger)
-	b.replicas.OnRoleChange(group.Topic, b.groups.OnRoleChange)
+	b.replicas.OnRoleChange(group.Topic, b.standby.WhileActive(b.groups.OnRoleChange))
 	b.startTransactions()
 }
 
@@ -169,7 +170,7 @@ func (b *Broker) startTransactions() {
 	b.txnLeaders = &leaders.Markers{Broker: self, Replicas: b.replicas, Groups: b.groups}
 	b.markers = txn.NewMarkerWriter(b.txnLeaders, b.outside.NewRunner(), b.logger)
 	b.transactions = txn.New(b.transactionConfig())
-	b.replicas.OnRoleChange(txn.Topic, b.transactions.OnRoleChange)
+	b.replicas.OnRoleChange(txn.Topic, b.standby.WhileActive(b.transactions.OnRoleChange))
 	b.verifier = &leaders.Verifier{Broker: self, Transactions: b.transactions}
 }
 

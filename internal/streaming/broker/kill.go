@@ -25,6 +25,7 @@ func (b *Broker) Kill() {
 	cancel()
 	_ = b.server.Close(now)
 	_ = b.controller.Stop(now)
+	b.standby.Close()
 	b.tier.Close()
 	b.stopCoordinators()
 	b.replicas.Close()

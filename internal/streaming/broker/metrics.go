@@ -33,7 +33,7 @@ func oneIf(yes bool) int64 {
 func (b *Broker) Metrics() []metric.Metric {
 	list := slices.Concat(b.handlers.Metrics(), b.server.Metrics(), b.controller.Metrics(), b.logs.Metrics(),
 		b.partitionMetrics(), b.isrMetrics(), b.clusterMetrics(), b.groupMetrics(), b.stateMetrics(), b.witnessMetrics(), b.serviceAddressMetrics(),
-		b.tier.Metrics())
+		b.tier.Metrics(), b.standby.Metrics())
 	if b.speaksForCluster() {
 		list = append(list, b.report.read()...)
 	}

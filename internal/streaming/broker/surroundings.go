@@ -9,6 +9,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/standby/source"
 )
 
 // Surroundings are how the loops of a broker wait, and reach what is outside the process. A server has
@@ -21,12 +22,15 @@ type Surroundings struct {
 	Ping      func(context.Context, cluster.BrokerID) error
 	Reconnect func(cluster.Endpoint)
 	UUID      func() [16]byte // group.Config.UUID
+	// OpenSource is standby.Config.Open. Without it, the broker never asks whether its cluster is a standby.
+	OpenSource func(string) source.Network
 	registration.Surroundings
 }
 
 // serverSurroundings lack Network, Ping and Reconnect until startPeers has run.
 func (b *Broker) serverSurroundings() Surroundings {
-	return Surroundings{NewRunner: background.New, Surroundings: registration.Surroundings{
+	open := func(address string) source.Network { return source.Open(address, b.logger) }
+	return Surroundings{NewRunner: background.New, OpenSource: open, Surroundings: registration.Surroundings{
 		AwaitNames: func(ctx context.Context, config zkclient.Config) error { return config.AwaitNames(ctx) },
 		Connect: func(ctx context.Context, config zkclient.Config) (registration.Client, error) {
 			return zkclient.Connect(ctx, config)

@@ -79,5 +79,8 @@ func RulesOf(topic string) *TopicRules {
 // Internal reports whether the topic belongs to the brokers.
 func (r *TopicRules) Internal() bool { return r.Writer != ByClients }
 
+// Copied reports whether a standby gets the topic from its source. The brokers' own topics describe one cluster.
+func (r *TopicRules) Copied() bool { return r.Writer != ByBrokers }
+
 // Coordinated reports whether the writer is ByCoordinators.
 func (r *TopicRules) Coordinated() bool { return r.Writer == ByCoordinators }

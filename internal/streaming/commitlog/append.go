@@ -20,6 +20,7 @@ const (
 	Client      Origin = iota // a producer: everything is checked
 	Coordinator               // a group or transaction coordinator of this broker
 	Replication               // a leader, for follower appends
+	Standby                   // a standby's source: the batches keep their offsets, and get the leader's epoch
 )
 
 // AppendOptions are the parameters of a leader's append.
@@ -71,6 +72,14 @@ func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInf
 		return AppendInfo{}, err
 	}
 	data, config := valid.data, valid.config
+	if options.Origin == Standby {
+		for batch, err := range record.All(data) {
+			if err == nil { // otherwise AppendFollower refuses all
+				batch.SetLeaderEpoch(options.LeaderEpoch)
+			}
+		}
+		return l.appendWithOffsets(data, Standby)
+	}
 	l.writer.Lock()
 	defer l.writer.Unlock()
 	if valid.producer {
@@ -144,6 +153,10 @@ func (w *writer) checkProducer(batch record.Batch, config *LogConfig, options Ap
 // the leader's start into the middle of that batch. The files then begin with the batch, and the
 // start offset stays the same, as on the leader (Partition.appendRecordsToFollowerOrFutureReplica).
 func (l *Log) AppendFollower(data []byte) (AppendInfo, error) {
+	return l.appendWithOffsets(data, Replication)
+}
+
+func (l *Log) appendWithOffsets(data []byte, origin Origin) (AppendInfo, error) {
 	if err := l.Failed(); err != nil {
 		return AppendInfo{}, err
 	}
@@ -163,7 +176,7 @@ func (l *Log) AppendFollower(data []byte) (AppendInfo, error) {
 	if valid == 0 {
 		return info, nil
 	}
-	if err := l.location.dir().ClaimSpace(valid, l.location.purposeOf(Replication)); err != nil {
+	if err := l.location.dir().ClaimSpace(valid, l.location.purposeOf(origin)); err != nil {
 		return AppendInfo{}, err
 	}
 	expected := end

@@ -41,6 +41,10 @@ func (v *Validated) validate(data []byte, origin Origin, nowMs int64) error {
 	if len(data) == 0 {
 		return refuse(kerr.InvalidRecord, "there is no batch")
 	}
+	if origin == Standby { // the source has applied its own rules
+		v.data = data
+		return nil
+	}
 	if origin == Client && messageset.Holds(data) {
 		batch, err := messageset.Upgrade(data, int(v.config.MaxMessageBytes), DecompressedMax)
 		if err != nil {

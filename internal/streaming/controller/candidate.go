@@ -105,7 +105,7 @@ func (c *Controller) beginTerm(ctx context.Context, fence registry.Fence, depose
 	settings.UncleanLeaderElection = c.unclean.Load()
 	c.core = NewCore(CoreConfig{
 		Self: c.config.Self, Epoch: fence.Epoch, Listener: c.config.Listener,
-		Settings: settings, Health: *c.health.Load(), TopicID: c.topicID,
+		Settings: settings, Health: *c.health.Load(), TopicID: c.topicID, StandbyFloor: cluster.LeaderEpoch(c.floor.Load()),
 	})
 	c.epoch.Store(int32(fence.Epoch))
 	c.active.Store(true)

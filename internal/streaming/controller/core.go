@@ -17,6 +17,8 @@ type CoreConfig struct {
 	Listener string
 	Settings Settings
 	Health   health.Summary
+
+	StandbyFloor cluster.LeaderEpoch
 	// TopicID returns the id for a topic whose znode has none: the one that the brokers know, or a new
 	// one.
 	TopicID func(topic string) cluster.TopicID
@@ -62,7 +64,7 @@ func NewCore(config CoreConfig) *Core {
 		settings.Chunk = defaultChunk
 	}
 	s := shared{model: newModel(), engine: &engine{}}
-	s.self, s.health = config.Self, config.Health
+	s.self, s.health, s.standbyFloor = config.Self, config.Health, config.StandbyFloor
 	s.outbox = &outbox{model: s.model, engine: s.engine, epoch: config.Epoch, listener: config.Listener}
 	c := &Core{shared: s}
 	c.states = &stateWriter{shared: s, epoch: config.Epoch, records: electionRecords{model: s.model}, chunk: settings.Chunk, minISR: settings.MinISR}
@@ -167,6 +169,9 @@ func (c *Core) handle(event Event) {
 		if event.enabled {
 			c.elections.settleAll("unclean election enabled", nothing)
 		}
+	case floorRaised:
+		c.standbyFloor = max(c.standbyFloor, event.floor)
+		c.elections.settleAll("epochs raised above the source's", nothing)
 	case rebalanceTicked:
 		c.requested.rebalance()
 	case brokerRefused:

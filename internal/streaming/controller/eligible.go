@@ -22,14 +22,14 @@ func (m *model) epochFloor() (next cluster.LeaderEpoch) {
 	return next
 }
 
-// isBehind reports whether a partition's leader epoch must rise because logs may have a later one.
+// isBehind reports whether a partition's leader epoch must rise because logs or clients may have a later one.
 func (m *model) isBehind(p *partition) bool {
-	return p.state.LeaderEpoch.Behind(m.epochFloor())
+	return p.state.LeaderEpoch.Behind(max(m.epochFloor(), m.standbyFloor))
 }
 
 // aboveFloor returns a new leader epoch, or a higher one if the ensemble has forgotten some.
 func (m *model) aboveFloor(epoch cluster.LeaderEpoch) cluster.LeaderEpoch {
-	return epoch.Above(m.epochFloor())
+	return epoch.Above(max(m.epochFloor(), m.standbyFloor))
 }
 
 // mayHaveLogs reports whether brokers have reported folders that may belong to a new partition.

@@ -25,10 +25,11 @@ type (
 	isrsChanged     struct{} // leaders with a protocol before 2.7 have changed ISRs themselves
 	reassignAsked   struct{}
 	preferredAsked  struct{}
-	topicConfigured struct{ topic string } // its configuration has changed
-	uncleanDefault  struct{ enabled bool } // unclean.leader.election.enable of this broker has changed
-	rebalanceTicked struct{}               // it is time to look for misplaced leaders
-	inquiryTicked   struct{}               // the time in Effects.WakeAfter has passed
+	topicConfigured struct{ topic string }              // its configuration has changed
+	uncleanDefault  struct{ enabled bool }              // unclean.leader.election.enable of this broker has changed
+	floorRaised     struct{ floor cluster.LeaderEpoch } // see Controller.SetStandbyFloor
+	rebalanceTicked struct{}                            // it is time to look for misplaced leaders
+	inquiryTicked   struct{}                            // the time in Effects.WakeAfter has passed
 	// brokerRefused: the connection to the broker has closed, and new ones were refused twice. The
 	// event repeats while connections are refused.
 	brokerRefused struct {
@@ -95,6 +96,7 @@ func (reassignAsked) event()        {}
 func (preferredAsked) event()       {}
 func (topicConfigured) event()      {}
 func (uncleanDefault) event()       {}
+func (floorRaised) event()          {}
 func (rebalanceTicked) event()      {}
 func (brokerRefused) event()        {}
 func (brokerDied) event()           {}

@@ -37,6 +37,7 @@ type Controller struct {
 	observed atomic.Int32 // see ObservedEpoch
 	// unclean is the current value of Settings.UncleanLeaderElection.
 	unclean atomic.Bool
+	floor   atomic.Int32                   // see SetStandbyFloor
 	health  atomic.Pointer[health.Summary] // for the next term
 	inbox   *inbox
 	runner  background.Runner
@@ -180,6 +181,13 @@ func (c *Controller) onZkEvent(event zkclient.Event) {
 func (c *Controller) SetUncleanElection(enabled bool) {
 	if c.unclean.Swap(enabled) != enabled {
 		c.inbox.push(item{event: uncleanDefault{enabled}})
+	}
+}
+
+// SetStandbyFloor has all leader epochs raised above one that clients may know from another cluster. It does not block.
+func (c *Controller) SetStandbyFloor(floor cluster.LeaderEpoch) {
+	if c.floor.Swap(int32(floor)) != int32(floor) {
+		c.inbox.push(item{event: floorRaised{floor}})
 	}
 }
 

@@ -93,6 +93,7 @@ type model struct {
 	lingering map[cluster.BrokerID]time.Time
 
 	deletedEpochs registry.DeletedEpochs
+	standbyFloor  cluster.LeaderEpoch // see Controller.SetStandbyFloor
 }
 
 func newModel() *model {

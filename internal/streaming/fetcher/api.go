@@ -78,6 +78,8 @@ type Fetched struct {
 	*kmsg.FetchResponseTopicPartition
 	From  Position
 	Asked time.Time
+	// Breaks counts the fetcher's failed connections. After one, the leader may be another process, with another log.
+	Breaks int
 }
 
 // Sink takes the records of one partition. Its methods return the position of the next fetch. After an error, the

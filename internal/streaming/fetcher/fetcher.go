@@ -76,6 +76,7 @@ type fetcher struct {
 	urgent    bool          // a partition is ready that the request in flight does not name
 	// endpoint is the leader's address from the last order that had one.
 	endpoint cluster.Endpoint
+	answered time.Time // see Set.AnsweredAt
 
 	// Used by the loop alone.
 
@@ -89,6 +90,7 @@ type fetcher struct {
 	grace        time.Duration // of the request in flight: see preemptGrace
 	retry        background.Retry
 	stall        stall
+	breaks       int // see Fetched
 }
 
 type partitionID struct {
@@ -307,6 +309,7 @@ func (f *fetcher) fail(what string, err error) {
 		level = slog.LevelDebug
 	}
 	f.logger.Log(context.Background(), level, what, "err", err)
+	f.breaks++
 	f.disconnect()
 }
 

@@ -43,7 +43,7 @@ func (f *fetcher) process(ctx context.Context, response *kmsg.FetchResponse) err
 			case part.ErrorCode == kerr.OffsetOutOfRange.Code:
 				outOfRange = append(outOfRange, state)
 			default:
-				next, err := state.Sink.Take(Fetched{part, state.next, f.asked})
+				next, err := state.Sink.Take(Fetched{part, state.next, f.asked, f.breaks})
 				f.continueFrom(state, next, part.HighWatermark, err)
 				if state.replica != nil {
 					pause += f.slowPartition(state, state.replica.Log().Backpressure(len(part.RecordBatches)))
@@ -56,6 +56,9 @@ func (f *fetcher) process(ctx context.Context, response *kmsg.FetchResponse) err
 		next, err := state.Sink.OutOfRange(ctx, state.next, leader)
 		f.continueFrom(state, next, 0, err)
 	}
+	f.mu.Lock()
+	f.answered = f.asked
+	f.mu.Unlock()
 	PauseForDisk(ctx, f.Runner, pause)
 	return nil
 }

@@ -2,6 +2,7 @@ package fetcher
 
 import (
 	"sync"
+	"time"
 
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
@@ -88,6 +89,19 @@ func (h *Handle) stopLocked() {
 		h.fetcher.remove(h.tp)
 		*h = Handle{}
 	}
+}
+
+// AnsweredAt returns when the last fetch was sent whose response the sinks of a handle's fetcher have got. A sink that
+// has had no error since its last answer knows all that its leader had at that time.
+func (s *Set) AnsweredAt(h *Handle) (at time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f := h.fetcher; f != nil {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		at = f.answered
+	}
+	return at
 }
 
 // Rename changes Order.TopicID.

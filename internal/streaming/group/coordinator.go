@@ -31,6 +31,9 @@ type Config struct {
 	ExpiryInterval  time.Duration // offsets.retention.check.interval.ms
 	MessageMaxBytes int32         // bounds combined writes
 
+	// Promotion returns the first leader epoch since the cluster was a standby, or 0. It may be nil.
+	Promotion func() cluster.LeaderEpoch
+
 	Logger *slog.Logger
 	Runner background.Runner // nil: goroutines
 	UUID   func() [16]byte   // the random part of member ids; nil: from the operating system
@@ -68,9 +71,17 @@ func (c *Config) host() host.Config[*Group] {
 		Name: "group coordinator", Topic: Topic, Log: c.Log, Partitions: c.Partitions,
 		New:           func(id string, now time.Time) *Group { return &Group{classic.New(id, settings, now)} },
 		NewImage:      func() host.Image[*Group] { return newImage(settings, &c.Consumer) },
-		Sweep:         func(g *Group, now time.Time, out *statemachine.Effects) { g.Expire(now, out) },
+		Sweep:         c.sweep,
 		SweepInterval: c.ExpiryInterval,
 		Acks:          c.CommitAcks, WriteTimeout: c.CommitTimeout, Codec: c.Codec,
 		LoadBufferBytes: c.LoadBufferBytes, MessageMaxBytes: c.MessageMaxBytes, Logger: c.Logger, Runner: c.Runner,
+	}
+}
+
+func (c *Config) sweep(g *Group, now time.Time, out *statemachine.Effects) {
+	before := len(out.Writes)
+	g.Expire(now, out)
+	if c.Promotion != nil && c.Promotion() > 0 && len(out.Writes) == before { // a commit would undo a deletion
+		g.Offsets().DropEpochsBelow(c.Promotion(), out)
 	}
 }

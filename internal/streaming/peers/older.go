@@ -78,15 +78,15 @@ func (a *adapted) send(request kmsg.Request, done func(kmsg.Response, error)) {
 	case 0:
 		done(nil, errAncient)
 	default:
-		a.Client.Start(inVersion(request, interbroker.Limit(a.release, request)), done)
+		a.Client.Start(InVersion(request, interbroker.Limit(a.release, request)), done)
 	}
 }
 
 // fetchWithReplicaState is the first version of Fetch that has the follower's broker epoch (KIP-903).
 const fetchWithReplicaState = 15
 
-// inVersion returns a shallow copy, because the caller may repeat the request on a connection to another release.
-func inVersion(request kmsg.Request, version int16) kmsg.Request {
+// InVersion returns a shallow copy, because the caller may repeat the request on a connection to another release.
+func InVersion(request kmsg.Request, version int16) kmsg.Request {
 	original := reflect.ValueOf(request).Elem()
 	clone := reflect.New(original.Type())
 	clone.Elem().Set(original)

@@ -68,6 +68,10 @@ func BuildMarker(marker Marker, producerID int64, producerEpoch int16, leaderEpo
 	return builder.mustBuild()
 }
 
+// GapProducerID is the producer of the marker that follows the offsets which a standby's failover leaves out. No
+// producer gets that id: Apache's begin at zero, and ours follow the clock.
+const GapProducerID int64 = 1 << 48
+
 func (m Marker) encode() (key, value []byte) {
 	return binary.BigEndian.AppendUint16([]byte{0, 0}, uint16(m.Type)), binary.BigEndian.AppendUint32([]byte{0, 0}, uint32(m.CoordinatorEpoch))
 }

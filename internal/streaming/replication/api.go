@@ -92,6 +92,7 @@ type AppendPart struct {
 	Guard   producers.Guard // of a transactional batch
 	// Sequenced is the first batch of Records if it is idempotent or transactional, and otherwise nil.
 	Sequenced record.Batch
+	InEpoch   cluster.LeaderEpoch // with commitlog.Standby, the only leader epoch in which it may be appended
 }
 
 // AppendRequest is one produce request, or a coordinator's append.
@@ -150,6 +151,8 @@ type FetchRequest struct {
 	// LeaderOnly does not read from a replica that follows (Fetch up to version 10, and fetches of
 	// followers).
 	LeaderOnly bool
+	// AsStored gives a Client the batches without records, too. A standby needs their sequence numbers.
+	AsStored bool
 	// NearRack is the consumer's rack if it may be sent to a replica there, otherwise "". Listener
 	// is the one that it uses.
 	NearRack, Listener string
@@ -216,6 +219,9 @@ type EndOffsetPart struct {
 	CurrentLeaderEpoch cluster.LeaderEpoch
 	LeaderEpoch        cluster.LeaderEpoch
 	InHistory          bool // see cluster.EpochHistoryTag
+	// Promotion is the first epoch since the cluster was a standby, for a consumer. An earlier one may be the source's.
+	// It ends where the copy ends; otherwise the consumer would read the whole log again.
+	Promotion cluster.LeaderEpoch
 }
 
 // EndOffsetResult answers an EndOffsetPart. Epoch and EndOffset are -1 if the leader does not know.

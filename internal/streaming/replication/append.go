@@ -121,7 +121,7 @@ func (m *Manager) notHosted(tp cluster.TopicPartition) error {
 // end before the batch is in the log. Decompression comes first, so that no election waits for it.
 func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effects) {
 	batches := h.log.Validate(op.request.Parts[part].Records, op.request.Origin, nowMs)
-	noRoom := op.request.Origin == commitlog.Client && h.dependsOnFullFollower()
+	noRoom := op.request.Origin != commitlog.Coordinator && h.dependsOnFullFollower()
 	h.role.RLock()
 	defer h.role.RUnlock()
 
@@ -137,6 +137,10 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 	case err != nil:
 	case !h.replica.IsLeader(), h.held.Load():
 		err = errNotLeader
+	case op.request.Origin == commitlog.Standby && (!op.m.closed.Load() || op.request.Parts[part].InEpoch != h.replica.LeaderEpoch()):
+		err = errNotLeader
+	case op.request.Origin != commitlog.Standby && op.m.closed.Load() && cluster.RulesOf(h.tp.Topic).Copied():
+		err = ErrClosed
 	case noRoom, op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR) && !h.replica.AwaitsEligible(h.minISR, h.m.now()):
 		err = kerr.NotEnoughReplicas
 	}

@@ -13,7 +13,7 @@ import (
 
 // slowProducer pauses before an append. Coordinators do not pause: they may hold locks.
 func (m *Manager) slowProducer(request *AppendRequest) {
-	if request.Origin != commitlog.Client {
+	if request.Origin == commitlog.Coordinator {
 		return
 	}
 	var pause time.Duration

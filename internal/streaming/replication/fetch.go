@@ -57,6 +57,8 @@ type view struct {
 
 func (op *fetchOp) isFollower() bool { return op.request.Caller == Follower }
 
+func (op *fetchOp) onlyRecords() bool { return op.request.Caller == Client && !op.request.AsStored }
+
 // Fetch reads for a consumer or a follower. done runs exactly once, possibly before Fetch returns,
 // and possibly on another goroutine. It owns the results and closes their slices. It must not
 // block. cancel ends the wait, because the connection was closed; it may be called at any time.
@@ -73,7 +75,7 @@ func (m *Manager) Fetch(request FetchRequest, done func([]FetchResult)) (cancel 
 	views := op.look(op.request.Parts, true, effects)
 	// The acknowledgements that this follower's progress releases leave before its own response.
 	effects.run()
-	if request.Caller == Client {
+	if op.onlyRecords() {
 		op.findEmpty(views)
 	}
 	if request.MinBytes > 1 {
@@ -326,8 +328,8 @@ func (op *fetchOp) read(part *FetchPart, v *view, maxBytes int, minOne, mayWait 
 	log := v.host.log
 	switch reader := (commitlog.Reader{Log: log, MayWait: mayWait}); {
 	case v.remote:
-		return op.m.tier.Read(log, part.FetchOffset, v.limit, maxBytes, minOne, op.request.Caller == Client, op.request.Isolation == ReadCommitted)
-	case op.request.Caller == Client:
+		return op.m.tier.Read(log, part.FetchOffset, v.limit, maxBytes, minOne, op.onlyRecords(), op.request.Isolation == ReadCommitted)
+	case op.onlyRecords():
 		slice, err = reader.ReadRecords(part.FetchOffset, maxBytes, v.limit, minOne)
 	default:
 		slice, err = reader.Read(part.FetchOffset, maxBytes, v.limit, minOne)

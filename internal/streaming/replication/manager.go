@@ -43,6 +43,7 @@ type Manager struct {
 	unhosted    unhostedFetches
 	roleChanges roleChanges
 	leaving     atomic.Bool // see Leave
+	closed      atomic.Bool // see SetClosed
 
 	// These are m.alive, m.silent and m.untold. Made once, they cost no allocation.
 	aliveFunc, silentFunc, untoldFunc func(cluster.BrokerID) bool

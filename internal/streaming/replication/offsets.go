@@ -237,6 +237,10 @@ func (m *Manager) EndOffsetForLeaderEpoch(parts []EndOffsetPart) []EndOffsetResu
 			endOf = h.log.EndOffsetInHistory
 		}
 		results[i].Epoch, results[i].EndOffset = endOf(parts[i].LeaderEpoch)
+		if asked, first := parts[i].LeaderEpoch, parts[i].Promotion; asked >= 0 && asked < first && h.log.LatestEpoch() >= first {
+			results[i].Epoch = asked
+			_, results[i].EndOffset = endOf(first - 1)
+		}
 	}
 	return results
 }

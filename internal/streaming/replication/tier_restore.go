@@ -50,18 +50,23 @@ func (m *Manager) Release(log *commitlog.Log, epoch cluster.LeaderEpoch, prepare
 		if err != nil {
 			return err
 		}
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if err := h.beginEpochLocked(false, log.EndOffset()); err != nil {
-			return err
-		}
-		env := h.environment()
-		h.replica.ContinueAt(log.LocalStartOffset(), log.EndOffset(), &env)
-		h.held.Store(false)
-		h.syncSoonLocked()
-		h.highWatermarkMovedLocked(effects)
-		return nil
+		return h.continueAtEnd(effects)
 	})
+}
+
+// continueAtEnd lets a leader serve whose log may have been replaced. The caller holds the role lock.
+func (h *hosted) continueAtEnd(effects *effects) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if err := h.beginEpochLocked(false, h.log.EndOffset()); err != nil {
+		return err
+	}
+	env := h.environment()
+	h.replica.ContinueAt(h.log.LocalStartOffset(), h.log.EndOffset(), &env)
+	h.held.Store(false)
+	h.syncSoonLocked()
+	h.highWatermarkMovedLocked(effects)
+	return nil
 }
 
 // LowerStart moves a leader's log start back.

@@ -259,9 +259,9 @@ func (p *produce) fill(answer *kmsg.ProduceResponseTopicPartition, tp cluster.To
 	}
 }
 
-// message returns the text that goes with an error code: what is wrong with a frame, or with records.
+// message returns the text that goes with an error code: what is wrong with a frame, with records, or with the cluster.
 func (p *produce) message(err error) *string {
-	if told, ok := errors.AsType[*refusal.Refusal](err); ok && errors.Is(err, kerr.CorruptMessage) {
+	if told, ok := errors.AsType[*refusal.Refusal](err); ok && (errors.Is(err, kerr.CorruptMessage) || errors.Is(err, replication.ErrClosed)) {
 		return refusal.Message(told)
 	}
 	if wrong, ok := errors.AsType[*record.Error](err); ok && (wrong.Code == kerr.InvalidRecord || wrong.Code == kerr.InvalidTimestamp) {

@@ -12,6 +12,7 @@ import (
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/replication"
+	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/streaming/wire"
 )
 
@@ -73,6 +74,7 @@ func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerI
 		MinBytes:         body.MinBytes,
 		MaxBytes:         max(min(body.MaxBytes, h.config.FetchMaxBytes), 1), // 0 also returns the first batch
 		Isolation:        body.IsolationLevel,
+		AsStored:         request.ClientID == plan.ClientID,
 		LeaderOnly:       follower || caller.ReadsCommitted() && request.Version <= 10,
 	}
 	if follower {

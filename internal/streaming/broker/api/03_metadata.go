@@ -101,7 +101,7 @@ func (h *clusterHandlers) missingTopics(request *wire.Request, image *metadata.I
 	errs = map[string]error{}
 	for i := range body.Topics {
 		name := body.Topics[i].Topic
-		if name == nil || image.Topic(*name) != nil || topics.ValidateName(*name) != nil {
+		if name == nil || image.Topic(*name) != nil || topics.ValidateName(*name) != nil || h.mayChange(*name) != nil {
 			continue
 		}
 		if !h.config.AutoCreateTopics && !isInternalTopic(*name) || h.may(request, access.Describe, access.Topic(*name)) != nil {

@@ -71,7 +71,7 @@ func (h *clusterHandlers) handleFindCoordinator(request *wire.Request) {
 		return
 	}
 	allowed := func(key string) bool { return h.mayFind(request, body.CoordinatorType, key) == nil }
-	if topic == "" || h.metadata.Image().Topic(topic) != nil || !slices.ContainsFunc(keys, allowed) {
+	if topic == "" || h.metadata.Image().Topic(topic) != nil || !slices.ContainsFunc(keys, allowed) || h.mayChange(topic) != nil {
 		h.replyFindCoordinator(request, h.metadata.Image())
 		return
 	}
@@ -117,6 +117,10 @@ func (h *clusterHandlers) findCoordinator(request *wire.Request, image *metadata
 		return coordinatorError(key, refusal.Of(denied))
 	}
 	switch tp, valid := h.coordinatorPartition(kind, key); {
+	case valid && h.mayChange(tp.Topic) != nil:
+		answer := coordinatorError(key, kerr.CoordinatorNotAvailable)
+		answer.ErrorMessage = new(`This cluster is a standby, or fenced, and has no groups or transactions. See "understudy standby status".`)
+		return answer
 	case valid:
 		return coordinatorOf(request, image, h.witness.Verdict(), key, tp)
 	case kind == shareCoordinator && request.Version >= 6:

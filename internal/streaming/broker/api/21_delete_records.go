@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -34,7 +35,7 @@ func (h *partitionHandlers) handleDeleteRecords(request *wire.Request) {
 		topic := &response.Topics[i]
 		topic.Default()
 		topic.Topic = topics[i].Topic
-		denied := h.may(request, access.Delete, access.Topic(topic.Topic))
+		denied := cmp.Or(h.may(request, access.Delete, access.Topic(topic.Topic)), h.mayChange(topic.Topic))
 		topic.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(topics[i].Partitions))
 		for j := range topics[i].Partitions {
 			asked, answer := &topics[i].Partitions[j], &topic.Partitions[j]

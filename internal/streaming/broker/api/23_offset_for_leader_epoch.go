@@ -20,6 +20,10 @@ func (h *partitionHandlers) offsetForLeaderEpochAPI() api {
 func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 	body := request.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	_, inHistory := cluster.Tagged(&body.UnknownTags, cluster.EpochHistoryTag)
+	var promotion cluster.LeaderEpoch
+	if request.Version < 3 || cluster.BrokerID(body.ReplicaID) == cluster.ConsumerReplica { // brokers use later versions
+		promotion = h.standby.Promotion()
+	}
 	var parts []replication.EndOffsetPart
 	for i := range body.Topics {
 		for _, partition := range body.Topics[i].Partitions {
@@ -32,6 +36,7 @@ func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 				CurrentLeaderEpoch: current,
 				LeaderEpoch:        cluster.LeaderEpoch(partition.LeaderEpoch),
 				InHistory:          inHistory,
+				Promotion:          promotion,
 			})
 		}
 	}

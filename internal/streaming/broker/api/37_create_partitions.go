@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -76,7 +77,7 @@ func (h *topicAdmin) growTopic(
 	if times > 1 {
 		return refusal.New(kerr.InvalidRequest, "Duplicate topic in request.")
 	}
-	if err := h.may(request, access.Alter, access.Topic(asked.Topic)); err != nil {
+	if err := cmp.Or(h.may(request, access.Alter, access.Topic(asked.Topic)), h.mayChange(asked.Topic)); err != nil {
 		return err
 	}
 	marked, err := h.store.TopicsMarkedDeleted(ctx)

@@ -10,12 +10,13 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/streaming/wire"
 )
 
 // DescribeCluster (key 60), versions 0 and 1: the live brokers and the controller. v1 asks for a
 // type of endpoints; in ZooKeeper mode there are only those of brokers. cluster.Kafka4Tag,
-// cluster.TierTaskTag and interbroker.WayBackTag are our own.
+// cluster.TierTaskTag, plan.OrderTag and interbroker.WayBackTag are our own.
 
 func (h *clusterHandlers) describeClusterAPI() api {
 	return api{key: 60, max: 1, handle: h.handleDescribeCluster}
@@ -41,6 +42,10 @@ func (h *clusterHandlers) handleDescribeCluster(request *wire.Request) {
 	}
 	if task, asked := cluster.Tagged(&body.UnknownTags, cluster.TierTaskTag); asked {
 		h.handleTierTask(request, response, task)
+		return
+	}
+	if order, asked := cluster.Tagged(&body.UnknownTags, plan.OrderTag); asked {
+		h.handleOrder(request, response, order)
 		return
 	}
 	if h.witness.DiskHangs() {

@@ -19,7 +19,7 @@ type api struct {
 func (h *Handlers) serve(server *wire.Server, apis []api) {
 	for _, api := range apis {
 		handle := h.kafka4.NotingOldClients(api.key, h.runner.Now, h.withFaults(&api, h.admit(api)))
-		server.Handle(api.key, api.min, api.max, h.unlessReplaced(api.key, handle))
+		server.Handle(api.key, api.min, api.max, h.unlessFenced(&api, h.unlessReplaced(api.key, handle)))
 	}
 }
 

@@ -62,6 +62,7 @@ type Parts struct {
 	Authorizer    access.Authorizer
 	Quotas        *Quotas
 	Kafka4        *upgrade.Notes
+	Standby       Standby
 	WayBack       func() *interbroker.WayBack // it may wait
 	Faults        *faults.Broker              // nil: none
 
@@ -80,6 +81,7 @@ type node struct {
 	traffic  traffic
 	quotas   *Quotas
 	kafka4   *upgrade.Notes
+	standby  Standby
 	wayBack  func() *interbroker.WayBack
 
 	authorizer access.Authorizer
@@ -187,7 +189,7 @@ type Handlers struct {
 func Serve(server *wire.Server, p *Parts) *Handlers {
 	n := &node{
 		id: p.ID, config: p.Config, metadata: p.Metadata, logger: p.Logger, runner: p.Runner, running: p.Running,
-		quotas: p.Quotas, kafka4: p.Kafka4, wayBack: p.WayBack, authorizer: p.Authorizer, auditLog: p.Audit,
+		quotas: p.Quotas, kafka4: p.Kafka4, standby: p.Standby, wayBack: p.WayBack, authorizer: p.Authorizer, auditLog: p.Audit,
 		store: p.Store, layers: p.Layers, autoCreate: p.AutoCreate, senders: p.Senders, mixed: p.Mixed, sizes: p.Sizes,
 	}
 	h := &Handlers{

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"reflect"
 	"time"
@@ -41,9 +42,9 @@ func denied(kind access.Kind) error {
 // mayCreate checks the permission to create a topic: any topic in the cluster, or this one.
 func (n *node) mayCreate(request *wire.Request, topic string) error {
 	if n.may(request, access.Create, access.Cluster) == nil {
-		return nil
+		return n.mayChange(topic)
 	}
-	return n.may(request, access.Create, access.Topic(topic))
+	return cmp.Or(n.may(request, access.Create, access.Topic(topic)), n.mayChange(topic))
 }
 
 // authorizedOperations returns the operations that the client may perform on a resource, as

@@ -59,6 +59,7 @@ type producer struct {
 	lastTimestamp    int64
 	txnFirst         cluster.Offset // of its open transaction, or NoOffset
 	seenMs           int64          // when this process last saw one of its batches; not on disk
+	loose            bool           // batches after its last one may be lost, so any sequence may follow; see loosen
 	markerConnection uint64         // Append.Connection of its last marker, or elsewhere; not on disk
 	// window holds the last batches of this epoch, oldest first.
 	window [WindowSize]Batch
@@ -138,6 +139,7 @@ type State struct {
 	LastTimestampMs  int64
 	CoordinatorEpoch int32
 	TxnFirstOffset   cluster.Offset // NoOffset if no transaction is open
+	SeenMs           int64          // when this process has appended or loaded its last batch
 }
 
 // List returns the producers, in the order of their ids.
@@ -145,15 +147,15 @@ func (t *Table) List() []State {
 	states := make([]State, 0, len(t.producers))
 	for _, id := range slices.Sorted(maps.Keys(t.producers)) {
 		p := t.producers[id]
-		states = append(states, State{id, p.epoch, p.lastSequence(), p.lastOffset(), p.lastTimestamp, p.coordinatorEpoch, p.txnFirst})
+		states = append(states, State{id, p.epoch, p.lastSequence(), p.lastOffset(), p.lastTimestamp, p.coordinatorEpoch, p.txnFirst, p.seenMs})
 	}
 	return states
 }
 
-// LastOffset returns the end of a producer's last batch, or NoOffset. known is false for an unknown producer.
+// LastOffset returns the end of a producer's last batch, or NoOffset. known is false if any sequence may follow.
 func (t *Table) LastOffset(producerID int64) (last cluster.Offset, known bool) {
 	if p := t.producers[producerID]; p != nil {
-		return p.lastOffset(), true
+		return p.lastOffset(), !p.loose
 	}
 	return cluster.NoOffset, false
 }
@@ -203,7 +205,7 @@ func (t *Table) checkProducer(batch record.Batch, options Append) error {
 	if batch.Control() {
 		return t.checkMarker(batch, known, options.Connection)
 	}
-	if options.FromClient {
+	if options.FromClient && !known.loose {
 		if err := known.checkSequence(batch); err != nil {
 			return err
 		}
@@ -277,6 +279,10 @@ func (t *Table) Update(header record.Batch, marker *record.Marker, nowMs int64) 
 	if id < 0 {
 		return Completed{}
 	}
+	if id == record.GapProducerID && header.Control() {
+		t.loosen()
+		return Completed{}
+	}
 	if t.producers == nil {
 		t.producers = make(map[int64]*producer)
 	}
@@ -288,7 +294,7 @@ func (t *Table) Update(header record.Batch, marker *record.Marker, nowMs int64) 
 	if known.epoch != header.ProducerEpoch() {
 		known.epoch, known.length, known.carried = header.ProducerEpoch(), 0, nil
 	}
-	known.lastTimestamp, known.seenMs = header.MaxTimestamp(), nowMs
+	known.lastTimestamp, known.seenMs, known.loose = header.MaxTimestamp(), nowMs, false
 	if header.Transactional() {
 		delete(t.verifications, id)
 	}
@@ -314,6 +320,14 @@ func (t *Table) Update(header record.Batch, marker *record.Marker, nowMs int64) 
 		t.addTransaction(transaction{id, known.txnFirst, cluster.NoOffset})
 	}
 	return Completed{}
+}
+
+// loosen follows a standby's failover. The producers may have had more batches acknowledged, and librdkafka gives up
+// if its next one is out of sequence. Retries are still recognised, but a snapshot leaves such producers out.
+func (t *Table) loosen() {
+	for _, p := range t.producers { // any order: each is independent
+		p.loose = p.txnFirst == cluster.NoOffset
+	}
 }
 
 // transactionAt returns the index of the first transaction that does not begin below an offset.

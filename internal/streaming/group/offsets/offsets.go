@@ -210,6 +210,23 @@ func (t *Table) Write(commits []Commit, producer *statemachine.Producer, done fu
 	return write
 }
 
+// DropEpochsBelow commits offsets again without their leader epoch, if that is of a standby's source. Apache's brokers
+// would send the consumers of such offsets to the log's start. A commit in flight must win, so its partition is left out.
+func (t *Table) DropEpochsBelow(first cluster.LeaderEpoch, out *statemachine.Effects) {
+	const commitsMax = 500 // of one write
+	var commits []Commit
+	for _, tp := range t.Expired(func(tp cluster.TopicPartition) bool {
+		epoch := cluster.LeaderEpoch(t.committed[tp].offset.LeaderEpoch)
+		return epoch >= 0 && epoch < first
+	}) {
+		commits = append(commits, Commit{tp, t.committed[tp].offset})
+		commits[len(commits)-1].Offset.LeaderEpoch = int32(cluster.NoLeaderEpoch)
+	}
+	for some := range slices.Chunk(commits, commitsMax) {
+		out.Write(t.Write(some, nil, func(error, *statemachine.Effects) {})) // the next sweep tries again
+	}
+}
+
 // Delete returns the write that deletes offsets. They stay until it is durable: if it fails,
 // acknowledged offsets must not be lost.
 func (t *Table) Delete(partitions []cluster.TopicPartition, done func(now time.Time, err error, out *statemachine.Effects)) statemachine.Write {

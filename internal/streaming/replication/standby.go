@@ -1,0 +1,49 @@
+package replication
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/refusal"
+)
+
+// To replication, a standby's copy is a producer that brings its offsets: see commitlog.Standby.
+
+// ErrClosed refuses a write to a standby or a fenced cluster. Producers retry, so one that arrives early in a switch
+// loses nothing.
+var ErrClosed = refusal.New(kerr.NotEnoughReplicas, `This cluster takes no writes: it is a standby, or fenced. See "understudy standby status".`)
+
+// SetClosed decides whether only a standby's copy writes, or only producers and coordinators. When it returns, no
+// append of the other kind is in progress.
+func (m *Manager) SetClosed(closed bool) {
+	if m.closed.Swap(closed) == closed {
+		return
+	}
+	for _, h := range m.partitions.all() {
+		_ = m.exclusively(h.log, func(*hosted, *effects) error { return nil }) // a deleted replica takes no append
+	}
+}
+
+// LedEpoch returns the leader epoch of a log for which Leads is true.
+func (m *Manager) LedEpoch(log *commitlog.Log) (cluster.LeaderEpoch, bool) {
+	if h := m.partitions.get(log.TopicPartition()); h != nil {
+		hint := h.leaderHint()
+		return hint.Epoch, hint.Leader == m.config.Self && m.Leads(log)
+	}
+	return cluster.NoLeaderEpoch, false
+}
+
+// SkipTo empties a leader's log, which then begins at an offset after its end. The followers find their fetches out of
+// range, and do the same.
+func (m *Manager) SkipTo(log *commitlog.Log, epoch cluster.LeaderEpoch, start cluster.Offset) error {
+	return m.exclusively(log, func(h *hosted, effects *effects) error {
+		if now, leads := m.LedEpoch(log); !leads || now != epoch || !m.closed.Load() || start <= log.EndOffset() {
+			return errNotLeader
+		}
+		if err := log.TruncateFullyAndStartAt(start); err != nil {
+			return err
+		}
+		return h.continueAtEnd(effects)
+	})
+}

@@ -1,0 +1,332 @@
+package standby
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/process/config"
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/acl"
+	"understudy/internal/streaming/broker/zkmode"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/quota"
+	"understudy/internal/streaming/standby/plan"
+	"understudy/internal/streaming/standby/source"
+	"understudy/internal/streaming/wire"
+)
+
+// review finds out whether this cluster can follow a source, and take over from it. It changes nothing on either side.
+type review struct {
+	*Standby
+	plan.Review
+	state   *plan.State
+	address string
+	source  *source.Cluster
+	view    *source.View
+	theirs  *plan.State // nil: the source is Apache's
+	// returned is plan.State.Returned. closes means that the cluster serves clients, and would no longer.
+	returned, closes bool
+}
+
+const reachTimeout = 8 * time.Second
+
+func (r *review) refuse(format string, values ...any) {
+	r.Refusals = append(r.Refusals, fmt.Sprintf(format, values...))
+}
+
+func (r *review) hinder(format string, values ...any) {
+	r.Obstacles = append(r.Obstacles, fmt.Sprintf(format, values...))
+}
+
+func (r *review) warn(format string, values ...any) {
+	r.Warnings = append(r.Warnings, fmt.Sprintf(format, values...))
+}
+
+func (s *Standby) review(ctx context.Context, state *plan.State, address string) *review {
+	r := &review{Standby: s, state: state, address: address, source: source.New(s.Open(address), "", s.runner)}
+	r.Clients, r.Refusals, r.Obstacles, r.Warnings = []string{}, []string{}, []string{}, []string{}
+	defer r.source.Close()
+	var err error
+	reaching, cancel := s.runner.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	if r.view, err = r.source.Refresh(reaching); err != nil {
+		r.refuse("Broker %d cannot read the source: %v.", s.ID, err)
+		return r
+	}
+	r.SourceID, r.Brokers, r.Topics = r.view.ID, len(r.view.Brokers), len(r.view.Topics)
+	for _, topic := range r.view.Topics {
+		r.Partitions += len(topic.Partitions)
+	}
+	if r.SourceID == s.ClusterID {
+		r.refuse("The source has the id of this cluster, %s. Name the standby with --cluster, and the source as the argument.", r.SourceID)
+		return r
+	}
+	for _, check := range []func(context.Context){r.checkKind, r.checkRoles, r.checkRights, r.checkSettings, r.checkBrokers, r.checkUsers, r.checkReach} {
+		check(ctx)
+	}
+	return r
+}
+
+func (r *review) checkKind(ctx context.Context) {
+	r.SelfFence = true
+	for _, id := range r.view.BrokerIDs() {
+		answer, err := r.source.Order(ctx, id, &plan.Order{Action: plan.ShowState})
+		if err == nil {
+			r.theirs = &answer.State
+		}
+		r.SelfFence = r.SelfFence && !errors.Is(err, source.ErrForeign) // one that does not answer is asked again in a switch
+	}
+	if r.SelfFence = r.SelfFence && r.theirs != nil; !r.SelfFence {
+		return
+	}
+	if _, err := r.source.Order(ctx, r.view.Broker, &plan.Order{Action: plan.Fence}); errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		r.SelfFence = false
+		r.warn("The source could fence itself in a switch, if its login had Alter on the cluster.")
+	}
+}
+
+func (r *review) checkRoles(context.Context) {
+	var own []string
+	for topic := range r.Metadata.Image().Topics() {
+		if cluster.RulesOf(topic.Name).Copied() {
+			own = append(own, topic.Name)
+		}
+	}
+	slices.Sort(own)
+	theirs := cmp.Or(r.theirs, &plan.State{Role: plan.Active})
+	switch {
+	case r.state.Loss != nil && r.state.Role.IsStandby():
+		r.refuse(`A failover has begun. Finish it with "understudy standby failover".`)
+	case r.state.Role.IsStandby() && r.state.SourceID != r.SourceID:
+		r.refuse("This cluster follows the cluster %s, and that source is %s. A standby has one source.", r.state.SourceID, r.SourceID)
+	case r.state.Role.IsStandby():
+	case theirs.Role.IsStandby() && theirs.SourceID == r.ClusterID:
+		r.refuse("The source is a standby of this cluster. Switch to it first.")
+	case theirs.Role == plan.Fenced:
+		r.refuse("The source is fenced: the cluster %s is taking over, or has taken over.", theirs.FencedBy)
+	case r.state.Role == plan.Fenced && r.state.FencedBy == r.SourceID:
+		r.returned = theirs.Switch == r.state.Fence && theirs.Loss == nil
+	case len(own) == 0:
+	case theirs.SourceID == r.ClusterID || r.state.SourceID == r.SourceID:
+		r.closes = r.state.Role == plan.Active
+	default:
+		r.refuse("This cluster has topics of its own: %s. A standby must begin without any.", some(own))
+	}
+	if theirs.Role.IsStandby() {
+		r.hinder("The source is a standby itself.")
+	}
+}
+
+// hiddenTopic is no topic's name. A login that may read it may read all that have no ACL of their own.
+const hiddenTopic = "understudy.standby.any.topic"
+
+// checkRights proves that no topic is hidden: Metadata leaves out those that a login may not know.
+func (r *review) checkRights(ctx context.Context) {
+	names := append(r.view.Names(), cluster.OffsetsTopic, cluster.TransactionsTopic, hiddenTopic)
+	bindings, secured, err := r.source.ACLs(ctx, r.view)
+	r.need(err, "Describe", "ACLs")
+	for _, b := range bindings {
+		if b.Kind == access.TopicKind && b.Name != acl.Wildcard {
+			names = append(names, b.Name)
+		}
+	}
+	slices.Sort(names)
+	denied, err := r.source.Unreadable(ctx, r.view, slices.Compact(names))
+	switch {
+	case err != nil:
+		r.refuse("It is not known which topics the source's login may read: %v.", err)
+	case slices.Contains(denied, hiddenTopic):
+		r.refuse(`The source's login needs Read on the topic "*". Otherwise the standby would not learn of some topics.`)
+	case len(denied) > 0:
+		r.refuse("The source's login needs Read on the topics %s.", some(denied))
+	}
+	switch keys := r.Config.Config; {
+	case secured && !keys.ACLs:
+		r.hinder("The source has ACLs, and the standby no authorizer: everyone could do everything. Set authorizer.class.name.")
+	case secured && keys.AllowWithoutACL && len(keys.SuperUsers) == 0:
+		r.warn("The source's ACLs will also apply to the standby's brokers and operators. Name them in super.users.")
+	}
+	if _, err := r.source.Quotas(ctx, r.view); errors.Is(err, wire.ErrNotServed) {
+		r.warn("Kafka before 2.6 does not show its quotas. Set them on the standby with kafka-configs.")
+	} else {
+		r.need(err, "DescribeConfigs", "quotas")
+	}
+}
+
+func (r *review) need(err error, operation, what string) {
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		r.refuse("The source's login needs %s on the cluster, for the %s.", operation, what)
+	} else if err != nil {
+		r.refuse("The source does not show its %s: %v.", what, err)
+	}
+}
+
+// shortRetention is a delete.retention.ms that an ordinary outage exceeds.
+const shortRetention = time.Hour
+
+func (r *review) checkSettings(ctx context.Context) {
+	all, denied, err := r.source.Settings(ctx, r.view, r.view.Names())
+	if err != nil {
+		r.refuse("The source does not show the settings of its topics: %v.", err)
+	} else if len(denied) > 0 {
+		r.refuse("The source's login needs DescribeConfigs on the topics %s.", some(denied))
+	}
+	var unknown, tiered, short, otherID []string
+	image, defaults := r.Metadata.Image(), config.Effective(r.Dynamic.Layers(), nil)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		_, keys := plan.Settings(all[name], nil, defaults, isValid)
+		for _, key := range keys {
+			unknown = append(unknown, key+" of "+name)
+		}
+		if all[name]["remote.storage.enable"].Value == "true" {
+			tiered = append(tiered, name)
+		}
+		if retention, compacts := plan.DeleteRetention(all[name]); compacts && retention < shortRetention {
+			short = append(short, name)
+		}
+		if ours, theirs := image.TopicID(name), r.view.Topics[name].ID; !ours.IsZero() && !theirs.IsZero() && ours != theirs {
+			otherID = append(otherID, name)
+		}
+	}
+	for _, kind := range []struct {
+		names  []string
+		format string
+	}{
+		{unknown, "These settings do not exist here, and are left out: %s."},
+		{tiered, "These topics are tiered at the source: %s. All their records stay on the standby's disks until you set remote.storage.enable here."},
+		{short, "These compacted topics have a delete.retention.ms below an hour: %s. If they lag for that long, also in the first copy, they need a new one."},
+		{otherID, `These topics have another id at the source: %s. franz-go's clients stop at that in a switch; "understudy standby recopy" corrects it.`},
+	} {
+		if len(kind.names) > 0 {
+			r.warn(kind.format, some(kind.names))
+		}
+	}
+}
+
+// checkBrokers asks each of the source's brokers for its addresses and groups.
+func (r *review) checkBrokers(ctx context.Context) {
+	ids := r.view.BrokerIDs()
+	addresses, groups := make([][]string, len(ids)), make([][]kmsg.ListGroupsResponseGroup, len(ids))
+	errs := make([]error, len(ids))
+	r.runner.Each(len(ids), len(ids), func(i int) {
+		if addresses[i], errs[i] = r.source.ClientAddresses(ctx, r.view, ids[i]); errs[i] == nil {
+			groups[i], errs[i] = r.source.Groups(ctx, ids[i])
+		}
+	})
+	var lacking []string
+	for i, id := range ids {
+		if errors.Is(errs[i], kerr.ClusterAuthorizationFailed) && len(r.Refusals) == 0 {
+			r.need(errs[i], "DescribeConfigs", "listeners")
+		} else if errs[i] != nil && len(r.Refusals) == 0 {
+			r.hinder("The source's broker %d does not show its listeners and groups: %v.", id, errs[i])
+		}
+		r.Clients = append(r.Clients, addresses[i]...)
+		for _, group := range groups[i] {
+			if kind := strings.ToLower(group.GroupType); kind == "share" || kind == "streams" {
+				lacking = append(lacking, group.Group)
+			}
+		}
+	}
+	if len(lacking) > 0 {
+		r.hinder("The source has share groups or streams groups, which understudy lacks: %s.", some(lacking))
+	}
+	if len(slices.Concat(groups...)) > 0 && r.view.Topics[cluster.OffsetsTopic] == nil && r.stillHides(ctx) {
+		r.refuse("The source has groups, but hides %s. Their members and offsets could not follow.", cluster.OffsetsTopic)
+	}
+	if !slices.Equal(ids, r.liveBrokers()) {
+		r.warn("The source's brokers have the ids %v, and the standby's %v. Running clients find the standby soonest if each address keeps its id.", ids, r.liveBrokers())
+	}
+}
+
+// stillHides asks again, because the first group may be newer than the view.
+func (r *review) stillHides(ctx context.Context) bool {
+	view, err := r.source.Refresh(ctx)
+	return err == nil && view.Topics[cluster.OffsetsTopic] == nil
+}
+
+func (s *Standby) liveBrokers() (ids []cluster.BrokerID) {
+	for _, b := range s.Metadata.Image().Brokers() {
+		ids = append(ids, b.ID)
+	}
+	return ids
+}
+
+func (r *review) checkUsers(ctx context.Context) {
+	if r.source.HasTokens(ctx, r.view) {
+		r.warn("The source has delegation tokens, which do not follow. Their users need new ones after a switch.")
+	}
+	credentials, err := r.source.Credentials(ctx, r.view)
+	if errors.Is(err, wire.ErrNotServed) {
+		r.warn("Kafka before 2.7 does not list its users of SCRAM. If it has any, create them on the standby.")
+		return
+	}
+	var missing []string
+	for _, c := range credentials {
+		ours, unread := zkmode.Store{Registry: r.Registry}.ClientConfig(ctx, quota.Names{quota.UserType: &c.User})
+		if err = cmp.Or(err, unread); ours[c.Mechanism] == "" {
+			missing = append(missing, fmt.Sprintf("%s (%s)", c.User, c.Mechanism))
+		}
+	}
+	switch {
+	case err != nil && len(r.Refusals) == 0:
+		r.hinder("The users of SCRAM cannot be compared: %v.", err)
+	case err == nil && len(missing) > 0:
+		r.hinder("These users are missing on the standby: %s. No request shows their passwords, so create them with kafka-configs.", some(missing))
+	}
+}
+
+// checkReach asks each of our brokers.
+func (r *review) checkReach(ctx context.Context) {
+	order := &plan.Order{Action: plan.Reach, Source: r.address, SourceID: r.SourceID}
+	for _, address := range r.Clients {
+		if host, _, err := net.SplitHostPort(address); err == nil && !slices.Contains(order.Hosts, host) {
+			order.Hosts = append(order.Hosts, host)
+		}
+	}
+	uncertified := slices.Clone(order.Hosts)
+	answers, errs := r.askAll(ctx, r.liveBrokers(), reachTimeout+reportTimeout, order)
+	for i, err := range errs {
+		if err != nil {
+			r.refuse("The standby's %v.", err)
+		} else if answers[i].Waiting != "" {
+			r.hinder("The standby's %s.", answers[i].Waiting)
+		}
+		uncertified = slices.DeleteFunc(uncertified, func(host string) bool { return !slices.Contains(answers[i].Uncertified, host) })
+	}
+	if len(uncertified) > 0 {
+		r.warn("No certificate of the standby has these names of the source: %s. Clients with TLS would refuse it at those names.", some(uncertified))
+	}
+}
+
+// reach connects to all brokers of a source. One that is down keeps no standby from following.
+func (s *Standby) reach(ctx context.Context, order *plan.Order, answer *plan.Answer) error {
+	ctx, cancel := s.runner.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	theirs := source.New(s.Open(order.Source), order.SourceID, s.runner)
+	defer theirs.Close()
+	view, err := theirs.Refresh(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot read the source: %w", err)
+	}
+	ids := view.BrokerIDs()
+	errs := make([]error, len(ids))
+	s.runner.Each(len(ids), len(ids), func(i int) { _, errs[i] = theirs.Ask(ctx, ids[i], kmsg.NewPtrApiVersionsRequest()) })
+	if !slices.Contains(errs, nil) {
+		return fmt.Errorf("reaches the source at none of its advertised addresses: %w", errs[0])
+	}
+	if err := cmp.Or(errs...); err != nil {
+		answer.Waiting = fmt.Sprintf("broker %d does not reach all brokers of the source: %v", s.ID, err)
+	}
+	answer.Uncertified = slices.DeleteFunc(order.Hosts, func(host string) bool { return !s.Lacks(host) })
+	return nil
+}

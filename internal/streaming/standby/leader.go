@@ -1,0 +1,280 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/group/records"
+	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/record"
+	"understudy/internal/streaming/standby/plan"
+	"understudy/internal/streaming/txn/lifecycle"
+)
+
+// What a leader does with its logs besides the copy.
+
+const (
+	readBytes = 1 << 20
+	// workTime bounds what one order reads. Its sender asks for the rest.
+	workTime = 2 * time.Second
+)
+
+// eachLed visits the replicas that this broker leads at this moment. The copier may not have found all of them yet.
+func (c *copier) eachLed(visit func(r *replica, epoch cluster.LeaderEpoch)) {
+	for _, log := range c.Logs.All() {
+		tp := log.TopicPartition()
+		if epoch, leads := c.Replicas.LedEpoch(log); leads && cluster.RulesOf(tp.Topic).Copied() {
+			r := c.replicaOf(log)
+			if r == nil {
+				r = &replica{copier: c, log: log, tp: tp}
+				c.wake.Wake()
+			}
+			visit(r, epoch)
+		}
+	}
+}
+
+func (c *copier) describe() (reports []plan.Partition) {
+	following := c.follows()
+	c.eachLed(func(r *replica, epoch cluster.LeaderEpoch) {
+		report := r.report(epoch)
+		if !following {
+			if known := r.log.Producers().List(); len(known) > 0 {
+				report.Producer = known[len(known)-1].ProducerID
+			}
+		}
+		reports = append(reports, report)
+	})
+	return reports
+}
+
+// suspects returns an entry for each partition and transaction that is open, or has ended within a time.
+func (c *copier) suspects(within time.Duration) (found []plan.Transaction) {
+	since := c.runner.Now().Add(-within).UnixMilli()
+	c.eachLed(func(r *replica, _ cluster.LeaderEpoch) {
+		for _, p := range r.log.Producers().List() {
+			switch here := []string{r.tp.String()}; {
+			case p.TxnFirstOffset != cluster.NoOffset:
+				found = append(found, plan.Transaction{ProducerID: p.ProducerID, Open: here})
+			case p.CoordinatorEpoch >= 0 && p.SeenMs >= since:
+				found = append(found, plan.Transaction{ProducerID: p.ProducerID, Ended: here})
+			}
+		}
+	})
+	return found
+}
+
+// names returns the transactional ids of those producers that this broker's partitions know.
+func (c *copier) names(producers []int64) (found []plan.Transaction, err error) {
+	c.eachLed(func(r *replica, _ cluster.LeaderEpoch) {
+		if r.tp.Topic != cluster.TransactionsTopic {
+			return
+		}
+		latest, failure := r.latestValues()
+		err = errors.Join(err, failure)
+		for _, key := range slices.Sorted(maps.Keys(latest)) {
+			id, _, _ := lifecycle.DecodeKey([]byte(key)) // a name is only a help
+			if value, unreadable := lifecycle.DecodeValue(latest[key]); unreadable == nil && slices.Contains(producers, value.ProducerID) {
+				found = append(found, plan.Transaction{ID: id, ProducerID: value.ProducerID})
+			}
+		}
+	})
+	return found, err
+}
+
+// scan visits the records of one read, without markers, and returns where the next one begins.
+func (r *replica) scan(from, end cluster.Offset, visit func(*record.Record) error) (cluster.Offset, error) {
+	data, err := r.read(max(from, r.log.LocalStartOffset()), readBytes, end)
+	if err != nil || len(data) == 0 {
+		return end, err
+	}
+	for batch, err := range record.All(data) {
+		if err != nil {
+			return from, err
+		}
+		if batch.Control() {
+			continue
+		}
+		for next, err := range batch.Records(commitlog.DecompressedMax) {
+			if err == nil {
+				err = visit(&next)
+			}
+			if err != nil {
+				return from, fmt.Errorf("%v, offset %d: %w", r.tp, max(next.Offset, batch.BaseOffset()), err)
+			}
+		}
+	}
+	return plan.End(data), nil
+}
+
+// latestValues returns what a compacted log says.
+func (r *replica) latestValues() (latest map[string][]byte, err error) {
+	latest = map[string][]byte{}
+	for from, end := r.log.LocalStartOffset(), r.log.EndOffset(); from < end && err == nil; {
+		from, err = r.scan(from, end, func(one *record.Record) error {
+			if latest[string(one.Key)] = slices.Clone(one.Value); one.Value == nil {
+				delete(latest, string(one.Key))
+			}
+			return nil
+		})
+	}
+	return latest, err
+}
+
+// inspect looks for records of a later release, which our coordinators would pass over. It continues where it has stopped.
+func (c *copier) inspect() (done bool, err error) {
+	until, done := c.runner.Now().Add(workTime), true
+	c.eachLed(func(r *replica, _ cluster.LeaderEpoch) {
+		check := map[string]func(*record.Record) error{cluster.OffsetsTopic: checkGroupRecord, cluster.TransactionsTopic: checkTransactionRecord}[r.tp.Topic]
+		from, end := cluster.NoOffset, r.log.HighWatermark()
+		for r.update(func() { from = r.inspected }); check != nil && err == nil && from < end; {
+			if done = done && c.runner.Now().Before(until); !done {
+				return
+			}
+			if from, err = r.scan(from, end, check); err == nil {
+				r.update(func() { r.inspected = from })
+			}
+		}
+	})
+	return done, err
+}
+
+func checkGroupRecord(r *record.Record) error {
+	key, err := records.DecodeKey(r.Key)
+	switch {
+	case err != nil || r.Value == nil:
+	case key.Kind == records.OffsetKey:
+		_, err = records.DecodeOffset(r.Value)
+	case key.Kind == records.GroupKey:
+		_, err = records.DecodeGroup(r.Value)
+	}
+	return err
+}
+
+func checkTransactionRecord(r *record.Record) error {
+	_, known, err := lifecycle.DecodeKey(r.Key)
+	if known && r.Value != nil {
+		_, err = lifecycle.DecodeValue(r.Value)
+	}
+	return err
+}
+
+// seal appends what the log lacks after a failover. The next step finds nothing to add.
+func (r *replica) seal(state *plan.State) {
+	var sealed bool
+	if r.update(func() { sealed = r.sealedIn == r.epoch }); sealed || !r.permitted || r.epoch.Behind(state.Floor) {
+		return
+	}
+	batches, err := r.ending(state)
+	if err == nil && len(batches) > 0 {
+		if err = r.append(batches, r.epoch); err == nil {
+			r.wake.Wake()
+		}
+	}
+	r.update(func() {
+		if r.failure = ""; err != nil {
+			r.failure = err.Error()
+		} else if len(batches) == 0 {
+			r.sealedIn = r.epoch
+		}
+	})
+}
+
+func (r *replica) ending(state *plan.State) ([]byte, error) {
+	log := r.snapshot()
+	last, err := r.lastBatch(log)
+	if err != nil {
+		return nil, err
+	}
+	tail := plan.Tail{End: log.End, Last: last, Producers: r.log.Producers().List(), Internal: cluster.RulesOf(r.tp.Topic).Internal()}
+	if r.tp.Topic == cluster.TransactionsTopic {
+		latest, err := r.latestValues()
+		if err != nil {
+			return nil, err
+		}
+		for _, key := range slices.Sorted(maps.Keys(latest)) {
+			tail.Keys = append(tail.Keys, []byte(key))
+		}
+	}
+	return plan.Seal(&tail, state, r.runner.Now().UnixMilli())
+}
+
+// verify compares the committed records on this broker's disk with the source's, from an offset on.
+func (c *copier) verify(ctx context.Context, tp cluster.TopicPartition, from cluster.Offset) (*plan.Verified, error) {
+	log, view := c.Logs.Get(tp), c.source.View()
+	if log == nil || !c.Replicas.Leads(log) || view == nil {
+		return nil, fmt.Errorf("%v has no leader, or the source has not answered yet", tp)
+	}
+	theirs, err := c.source.Partition(view, tp)
+	if err != nil {
+		return nil, err
+	}
+	r, end, until := &replica{copier: c, log: log, tp: tp}, log.HighWatermark(), c.runner.Now().Add(workTime)
+	v := &plan.Verified{Next: from}
+	for v.Difference == "" && c.runner.Now().Before(until) {
+		if v.Next = max(v.Next, log.LocalStartOffset()); v.Next >= end {
+			v.Done = true
+			break
+		}
+		if err := r.verifySome(ctx, theirs, end, v); err != nil {
+			c.source.Outdated.Wake()
+			return v, err
+		}
+	}
+	return v, nil
+}
+
+func (r *replica) verifySome(ctx context.Context, leader peers.Partition, end cluster.Offset, v *plan.Verified) error {
+	fetched, _, err := leader.Fetch(ctx, v.Next, readBytes)
+	if errors.Is(err, kerr.OffsetOutOfRange) || err == nil && len(fetched) == 0 {
+		return r.verifyRange(ctx, leader, v)
+	}
+	if err != nil {
+		return err
+	}
+	r.pace(len(fetched))
+	theirs, _, err := plan.Batches(fetched)
+	if err != nil {
+		return err
+	}
+	ours, err := r.read(v.Next, readBytes, end)
+	if err != nil {
+		return err
+	}
+	if end = min(end, plan.End(theirs)); len(ours) > 0 {
+		end = min(end, plan.End(ours))
+	}
+	if end <= v.Next {
+		return fmt.Errorf("the source gives no batch at offset %d", v.Next)
+	}
+	compared, err := plan.Compare(ours, theirs, v.Next, end, r.log.Compacted())
+	if err == nil {
+		v.Next, v.Records, v.Difference = end, v.Records+compared.Records, compared.Difference
+	}
+	return err
+}
+
+// verifyRange finds out why the source has no records at an offset.
+func (r *replica) verifyRange(ctx context.Context, leader peers.Partition, v *plan.Verified) error {
+	start, _, err := leader.Offset(ctx, peers.Earliest)
+	if err != nil || start > v.Next {
+		v.Next = max(v.Next, start)
+		return err
+	}
+	end, _, err := leader.Offset(ctx, peers.Latest)
+	if err == nil && end > v.Next {
+		return fmt.Errorf("the source does not serve offset %d of %v yet", v.Next, r.tp)
+	}
+	if err == nil {
+		v.Difference = fmt.Sprintf("the source ends at offset %d, and the standby at %d", end, r.log.HighWatermark())
+	}
+	return err
+}

@@ -1,0 +1,254 @@
+package plan
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/messageset"
+	"understudy/internal/streaming/record"
+)
+
+// Copy decides what one partition's leader takes from the source.
+//
+// A source can change its history without an error in any fetch: in an unclean election, when its only replica loses
+// its tail, or when the topic is created again. So after every interruption, the copy fetches its own last batch once
+// more, and continues only if the source has the same. It has then *joined* the source.
+type Copy struct {
+	Stop    Stop
+	Skipped int64 // see Note
+
+	joined      bool
+	uncompared  bool                // it has joined although one side had deleted the last batch
+	end         cluster.Offset      // of the log, while it is joined
+	breaks      int                 // of the last response
+	sourceEpoch cluster.LeaderEpoch // of the last batch
+	nextEpoch   cluster.LeaderEpoch // for which it has joined again
+
+	// safeSince is the stored time of a complete copy, or when the first one began.
+	safeSince time.Time
+	progress
+}
+
+// NewCopy returns the copy of a partition for a new leader.
+func NewCopy(note *Note, partition int32) *Copy {
+	return &Copy{
+		Stop: note.Stops[partition], Skipped: note.Skipped[partition], safeSince: time.UnixMilli(max(note.BeganMs, note.CompleteMs)),
+		nextEpoch: math.MinInt32, progress: progress{sourceEnd: cluster.NoOffset},
+	}
+}
+
+// Log is the leader's log at one moment.
+type Log struct {
+	LocalStart, Committed, End cluster.Offset
+	Last                       []byte // the batch that has the offset before End, if the fetch was from there
+
+	Compacts        bool          // cleanup.policy has compact
+	HasGaps         bool          // it may have had
+	DeleteRetention time.Duration // delete.retention.ms
+}
+
+// Response is the source's answer to a fetch, without an error.
+type Response struct {
+	From, Start, End cluster.Offset // End is the high watermark
+	Records          []byte
+	Breaks           int // how many connections have failed
+	Asked, Now       time.Time
+}
+
+// Interrupt is called after an error, and when the source has another leader.
+func (c *Copy) Interrupt() { c.joined = false }
+
+// From returns the offset of the next fetch.
+func (c *Copy) From(log *Log) cluster.Offset {
+	if c.joined && c.end == log.End || log.End == log.LocalStart {
+		return log.End
+	}
+	return log.End - 1
+}
+
+// Take returns the batches to append. They may share the response's memory. If the append fails, the next fetch joins again.
+func (c *Copy) Take(r *Response, log *Log) ([]byte, error) {
+	if r.Breaks != c.breaks || log.End != c.end {
+		c.joined, c.breaks, c.end = false, r.Breaks, log.End
+	}
+	c.sourceStart, c.sourceEnd = r.Start, r.End
+	if r.From != c.From(log) {
+		return nil, nil
+	}
+	batches, converted, err := Batches(r.Records)
+	if err != nil {
+		c.joined = false
+		return nil, err
+	}
+	list := split(batches)
+	switch {
+	case !c.joined:
+		if err := c.join(r, log, list); !c.joined {
+			return nil, err
+		}
+	case len(list) > 0 && log.End > log.LocalStart && list[0].LeaderEpoch() != c.sourceEpoch && list[0].LeaderEpoch() != c.nextEpoch:
+		c.joined, c.nextEpoch = false, list[0].LeaderEpoch() // before Kafka 2.1, no error tells of an election
+		return nil, nil
+	}
+	for len(list) > 0 && list[0].LastOffset() < log.End {
+		c.sourceEpoch, batches, list = list[0].LeaderEpoch(), batches[len(list[0]):], list[1:]
+	}
+	if converted && log.End > log.LocalStart {
+		if batches, err = messageset.TrimFirst(batches, log.End, inflatedMax); err != nil {
+			return nil, err
+		}
+		list = split(batches)
+	}
+	if c.mayMissDeletions(r, log, list) {
+		c.stop(Stop{Final: true, Cause: "it was behind for longer than delete.retention.ms, and the source has compacted records " +
+			"that were not copied: deleted keys or aborted records could return"})
+		return nil, nil
+	}
+	c.note(r.End, r.Asked)
+	if len(list) > 0 {
+		c.end, c.sourceEpoch = list[len(list)-1].NextOffset(), list[len(list)-1].LeaderEpoch()
+	}
+	return batches, nil
+}
+
+// join compares the last batch.
+func (c *Copy) join(r *Response, log *Log, list []record.Batch) error {
+	switch {
+	case log.End == 0:
+		c.joined, c.Stop = true, Stop{}
+	case c.Stop.Final:
+	case r.From == log.End:
+		if r.End >= log.End {
+			c.assume()
+		}
+	case len(list) > 0: // otherwise the response was full, or a new leader does not know yet that the batch is committed
+		from := r.From
+		if len(log.Last) > 0 {
+			from = min(from, max(record.Batch(log.Last).BaseOffset(), list[0].BaseOffset()))
+		}
+		compared, err := Compare(log.Last, list[0], from, log.End, log.Compacts || log.HasGaps)
+		switch {
+		case err != nil:
+			return err
+		case compared.Difference != "":
+			c.stop(Stop{Cause: "its history has changed: " + compared.Difference})
+		case compared.Agrees:
+			c.joined, c.uncompared, c.Stop = true, false, Stop{}
+		default:
+			c.assume()
+		}
+	}
+	return nil
+}
+
+// assume joins without a proof, unless the logs have differed.
+func (c *Copy) assume() {
+	if c.Stop == (Stop{}) {
+		c.joined, c.uncompared = true, true
+	}
+}
+
+func (c *Copy) stop(why Stop) {
+	if c.joined = false; !c.Stop.Final {
+		c.Stop = why
+	}
+}
+
+// mayMissDeletions reports whether the source may have removed a tombstone or a marker that concerns records here.
+// Each of those was written after the log was last complete, and stays for delete.retention.ms.
+func (c *Copy) mayMissDeletions(r *Response, log *Log, list []record.Batch) bool {
+	if log.End == log.LocalStart && c.safeSince.Before(r.Asked) {
+		c.safeSince = r.Asked
+	}
+	c.reach(log.Committed)
+	if !log.Compacts || log.End == log.LocalStart || min(r.Now.Sub(c.safeSince), r.Now.Sub(c.complete)) < log.DeleteRetention {
+		return false
+	}
+	next := log.End
+	for _, batch := range list {
+		if batch.BaseOffset() > next || batch.Count() <= batch.LastOffsetDelta() {
+			return true
+		}
+		next = batch.NextOffset()
+	}
+	return false
+}
+
+// OutOfRange takes the source's log start and log end after it has refused a fetch. If the result is above the log's end,
+// the source has deleted all that is here and more, and the log has to begin again there.
+func (c *Copy) OutOfRange(from, start, end cluster.Offset, log *Log) cluster.Offset {
+	switch {
+	case end < from:
+		c.stop(Stop{Cause: fmt.Sprintf("its history has changed: the source ends at offset %d, and this log at %d", end, log.End)})
+	case start <= from:
+		c.joined = false
+	case log.End == 0:
+		c.joined, c.Stop = true, Stop{}
+	case !c.joined:
+		c.assume()
+	}
+	if !c.joined {
+		return log.End
+	}
+	c.end = max(start, log.End)
+	return c.end
+}
+
+// SkippedTo is called when a log has begun again. That loses nothing if its first copy has only just begun.
+func (c *Copy) SkippedTo(from, to cluster.Offset) (lost bool) {
+	if lost = from > 0 || !c.complete.IsZero(); lost {
+		c.Skipped += int64(to - from)
+	}
+	return lost
+}
+
+// Start returns the log start that the copy should have. It is 0 while the source's history may be another.
+func (c *Copy) Start(committed cluster.Offset) cluster.Offset {
+	if !c.joined {
+		return 0
+	}
+	return min(c.sourceStart, committed)
+}
+
+// Report fills in what the copy knows. answered is when the source's leader was last asked with success.
+func (c *Copy) Report(p *Partition, answered, now time.Time) {
+	c.reach(p.Committed)
+	if c.joined && c.end == p.End && c.sourceEnd == p.Committed && answered.After(c.complete) {
+		c.complete = answered
+	}
+	p.SourceStart, p.SourceEnd, p.Joined, p.Uncompared = c.sourceStart, c.sourceEnd, c.joined, c.uncompared
+	p.Stop, p.Skipped = c.Stop.Cause, c.Skipped
+	if !c.complete.IsZero() {
+		p.LagMs = max(now.Sub(c.complete).Milliseconds(), 0)
+	}
+}
+
+// progress turns offsets into time: the log is complete as of a fetch when it has committed what the source had then.
+type progress struct {
+	sourceStart, sourceEnd cluster.Offset
+	marks                  []mark    // that are not reached yet, oldest first
+	complete               time.Time // zero: not known
+}
+
+type mark struct {
+	end cluster.Offset
+	at  time.Time
+}
+
+// note spaces the marks by a share of the lag, so that a long one needs few.
+func (p *progress) note(end cluster.Offset, at time.Time) {
+	const share = 16
+	if n := len(p.marks); n == 0 || at.Sub(p.marks[n-1].at) > max(at.Sub(p.marks[0].at)/share, 50*time.Millisecond) {
+		p.marks = append(p.marks, mark{end, at})
+	}
+}
+
+func (p *progress) reach(committed cluster.Offset) {
+	for ; len(p.marks) > 0 && p.marks[0].end <= committed; p.marks = p.marks[1:] {
+		if p.marks[0].at.After(p.complete) {
+			p.complete = p.marks[0].at
+		}
+	}
+}

@@ -1,0 +1,92 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/standby/plan"
+)
+
+// Ends reads where the logs end. It asks as the debugging replica, which needs no more rights than a consumer, and also
+// learns of records with acks=1 that are not committed yet. The result lacks the partitions whose leaders do not answer.
+func (c *Cluster) Ends(ctx context.Context, view *View) plan.Ends {
+	brokers := view.BrokerIDs()
+	responses := make([]kmsg.Response, len(brokers))
+	c.runner.Each(len(brokers), len(brokers), func(i int) {
+		request := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: int32(cluster.DebugReplica)}
+		for _, name := range view.Names() {
+			asked := kmsg.ListOffsetsRequestTopic{Topic: name}
+			for number, leader := range view.Topics[name].Partitions {
+				if leader.ID == brokers[i] {
+					asked.Partitions = append(asked.Partitions,
+						kmsg.ListOffsetsRequestTopicPartition{Partition: int32(number), CurrentLeaderEpoch: int32(leader.Epoch), Timestamp: peers.Latest})
+				}
+			}
+			if len(asked.Partitions) > 0 {
+				request.Topics = append(request.Topics, asked)
+			}
+		}
+		if len(request.Topics) > 0 {
+			responses[i], _ = c.Ask(ctx, brokers[i], request)
+		}
+	})
+	ends := plan.Ends{}
+	for _, response := range responses {
+		if response == nil {
+			continue
+		}
+		for _, topic := range response.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range topic.Partitions {
+				if p.ErrorCode == 0 {
+					ends[cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition}] = cluster.Offset(p.Offset)
+				}
+			}
+		}
+	}
+	return ends
+}
+
+// Partition returns a way to ask a partition's leader.
+func (c *Cluster) Partition(view *View, tp cluster.TopicPartition) (peers.Partition, error) {
+	leader, found := view.Leader(tp)
+	if !found {
+		return peers.Partition{}, fmt.Errorf("%v has no leader at the source", tp)
+	}
+	ask := func(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+		return c.Ask(ctx, leader.ID, request)
+	}
+	return peers.Partition{Ask: ask, TP: tp, Epoch: leader.Epoch, Replica: cluster.DebugReplica}, nil
+}
+
+// Unreadable returns those of some topics that the login may not read, whether they exist or not. It fetches no record.
+func (c *Cluster) Unreadable(ctx context.Context, view *View, names []string) (denied []string, err error) {
+	request := kmsg.NewPtrFetchRequest()
+	request.Version, request.ReplicaID, request.MaxBytes, request.SessionEpoch = 12, int32(cluster.ConsumerReplica), 1, -1
+	for _, name := range names {
+		part := kmsg.NewFetchRequestTopicPartition()
+		part.FetchOffset = math.MaxInt64
+		request.Topics = append(request.Topics, kmsg.FetchRequestTopic{Topic: name, Partitions: []kmsg.FetchRequestTopicPartition{part}})
+	}
+	answer, err := c.Ask(ctx, view.Broker, request)
+	if err != nil {
+		return nil, err
+	}
+	response := answer.(*kmsg.FetchResponse)
+	for _, topic := range response.Topics {
+		if len(topic.Partitions) > 0 && topic.Partitions[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			denied = append(denied, topic.Topic)
+		}
+	}
+	if len(response.Topics) != len(names) {
+		err = errors.New("the source has not answered for all topics")
+	}
+	return denied, cmp.Or(kerr.ErrorForCode(response.ErrorCode), err)
+}

@@ -1,0 +1,272 @@
+package standby
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/registry"
+	"understudy/internal/streaming/standby/plan"
+	"understudy/internal/streaming/standby/source"
+)
+
+// The steps of a switch and of a failover. A command drives them, and repeats its order until the cluster is active. All
+// that must outlast a crash is in the state.
+
+const (
+	// lagMax is the lag at which a switch may begin. Clients wait while the standby catches up.
+	lagMax = 5 * time.Second
+	// quietTime is for how long a source with an operator's fence must not have written. It shows a fence that leaks.
+	quietTime = 500 * time.Millisecond
+	stepPause = 10 * time.Millisecond
+)
+
+// attempt is what one controller has learned in a switch.
+type attempt struct {
+	number           int64
+	fenced, mirrored bool
+	ends             plan.Ends
+	endsAt           time.Time // when they were first read
+}
+
+// mirrorNow returns what does not follow the source at this moment.
+func (m *manager) mirrorNow(ctx context.Context) ([]string, error) {
+	if !m.mirroring.take(ctx, m.runner) {
+		return nil, waiting("the standby is reading the source's metadata")
+	}
+	defer m.mirroring.pass()
+	state, err := m.refresh(ctx)
+	if err != nil || !m.serves(&state.State) || state.Loss != nil {
+		return nil, err
+	}
+	view, err := m.source.Refresh(ctx)
+	if err != nil {
+		return []string{fmt.Sprintf("%s: %v.", plan.Silent, err)}, nil
+	}
+	return m.mirror(ctx, state, view, true), nil
+}
+
+// begin does not wait for a small lag in a switch that was interrupted: the source may be fenced already.
+func (m *manager) begin(ctx context.Context, state *stored, selfFence bool) error {
+	if !state.Switching && state.Loss == nil {
+		status, err := m.status(ctx)
+		if err != nil {
+			return err
+		}
+		for _, t := range status.Topics {
+			switch lag := time.Duration(status.AtMs-t.CompleteMs) * time.Millisecond; {
+			case len(t.Failing) > 0:
+				return waiting(t.Failing[0])
+			case t.CompleteMs == 0:
+				return waiting(fmt.Sprintf("the first copy of %s lacks %d records", t.Name, t.Behind))
+			case lag > lagMax:
+				return waiting(fmt.Sprintf("%s lags by %v", t.Name, lag.Round(time.Second)))
+			}
+		}
+	}
+	return m.change(ctx, func(now plan.State) (plan.State, error) {
+		return now.BeginSwitch(selfFence, m.runner.Now().UnixMilli())
+	})
+}
+
+// repeat takes steps until the cluster is active, or its sender should hear what they wait for.
+func (m *manager) repeat(ctx context.Context, step func(context.Context, *stored) error, order *plan.Order) error {
+	if !m.mirroring.take(ctx, m.runner) {
+		return waiting("the standby is reading the source's metadata")
+	}
+	defer m.mirroring.pass()
+	for until := m.runner.Now().Add(workTime); ; {
+		state, err := m.refresh(ctx)
+		switch {
+		case err != nil:
+			return waiting(err.Error())
+		case state.HasDone(order):
+			m.announce(ctx)
+			return nil
+		case !m.serves(&state.State):
+			return cmp.Or(state.WrongRole(), plan.ErrReplaced)
+		}
+		err = step(ctx, state)
+		switch _, waits := errors.AsType[waiting](err); {
+		case err == nil, errors.Is(err, registry.ErrBadVersion):
+		case !waits || m.runner.Now().After(until) || !background.Sleep(ctx, m.runner, stepPause):
+			return err
+		}
+	}
+}
+
+// store writes the result of a step. Before clients come, no producer id of the source may be left to give out.
+func (m *manager) store(ctx context.Context, state *stored, survey *plan.Survey, next plan.State, why string) (err error) {
+	if next.Role == plan.Active {
+		var highest int64
+		for _, p := range survey.Partitions {
+			if p.Report.Producer < 1<<62 { // a client can claim any
+				highest = max(highest, p.Report.Producer)
+			}
+		}
+		_, err = m.Registry.SkipProducerIDs(ctx, m.ID, highest, false)
+	}
+	if err == nil {
+		err = m.replace(ctx, state, next)
+	}
+	switch {
+	case err != nil && !errors.Is(err, registry.ErrBadVersion):
+		return waiting(err.Error())
+	case err == nil && why != "":
+		return waiting(why)
+	}
+	return err
+}
+
+func (m *manager) stepSwitch(ctx context.Context, state *stored, order *plan.Order) error {
+	if !state.Switching || state.Switch != order.Switch {
+		return plan.ErrReplaced
+	}
+	a := &m.attempt
+	if a.number != order.Switch {
+		*a = attempt{number: order.Switch}
+	}
+	view, err := m.source.Refresh(ctx)
+	if err != nil {
+		return waiting(fmt.Sprintf("the source does not answer the standby; the fence must leave its address open: %v", err))
+	}
+	if state.SelfFence && !a.fenced {
+		if err := m.orderSource(ctx, view, plan.Fence, order.Switch); err != nil {
+			return waiting(err.Error())
+		}
+		a.fenced = true
+		return nil // with a view from after the fence
+	}
+	began := m.runner.Now()
+	ends := m.source.Ends(ctx, view)
+	same := a.ends != nil && maps.Equal(ends, a.ends)
+	if !same {
+		a.ends, a.endsAt = ends, m.runner.Now()
+	}
+	m.copier.wake.Wake()
+	if problems := m.mirror(ctx, state, view, !a.mirrored); len(problems) > 0 {
+		a.mirrored = false
+		return waiting(problems[0])
+	}
+	a.mirrored = true
+	survey := m.survey(ctx, state, view)
+	next, why := state.StepSwitch(survey, ends, same && (state.SelfFence || began.Sub(a.endsAt) >= quietTime))
+	if why != "" && !same && !state.SelfFence {
+		why += "; the source may still be written to"
+	}
+	return m.store(ctx, state, survey, next, why)
+}
+
+// orderSource returns nil when every broker of the source has acted on an order.
+func (m *manager) orderSource(ctx context.Context, view *source.View, action plan.Action, number int64) error {
+	brokers := view.BrokerIDs()
+	errs := make([]error, len(brokers))
+	m.runner.Each(len(brokers), len(brokers), func(i int) {
+		answer, err := m.source.Order(ctx, brokers[i], &plan.Order{Action: action, Standby: m.ClusterID, Switch: number})
+		if errs[i] = err; err == nil && answer.Waiting != "" {
+			errs[i] = fmt.Errorf("the source's broker %d: %s", brokers[i], answer.Waiting)
+		}
+	})
+	if action == plan.Unfence && slices.Contains(errs, nil) { // the others read the same znode
+		return nil
+	}
+	return cmp.Or(errs...)
+}
+
+// cancel with the number 0 takes the latest attempt.
+func (m *manager) cancel(ctx context.Context, number int64) error {
+	var cancelled plan.State
+	err := m.change(ctx, func(now plan.State) (_ plan.State, err error) {
+		cancelled, err = now.CancelSwitch(cmp.Or(number, now.Switch))
+		return cancelled, err
+	})
+	if err != nil || !cancelled.SelfFence {
+		return err
+	}
+	view, err := m.source.Refresh(ctx)
+	if err == nil {
+		err = m.orderSource(ctx, view, plan.Unfence, cancelled.Switch)
+	}
+	if err != nil {
+		return waiting(fmt.Sprintf("the source may still be fenced: %v", err))
+	}
+	return nil
+}
+
+func (m *manager) showLoss(ctx context.Context, state *stored) (*plan.Status, *plan.Loss, error) {
+	status, err := m.status(ctx)
+	if err != nil || state.Role == plan.Sealing {
+		return status, state.Loss, err
+	}
+	loss := *cmp.Or(state.Loss, &plan.Loss{CompleteMs: status.CompleteMs})
+	return status, &loss, m.listTorn(ctx, &loss)
+}
+
+func (m *manager) stepFailover(ctx context.Context, state *stored) error {
+	survey := m.survey(ctx, state, nil)
+	if state.Loss == nil {
+		status, err := m.status(ctx)
+		if err != nil {
+			return waiting(err.Error())
+		}
+		loss := plan.Loss{CompleteMs: status.CompleteMs}
+		for _, t := range status.Topics {
+			loss.Behind = max(loss.Behind, t.Behind)
+		}
+		next, err := state.BeginFailover(survey, loss)
+		if err != nil {
+			return err
+		}
+		return m.store(ctx, state, survey, next, "")
+	}
+	next, why := state.StepFailover(survey)
+	if state.Role == plan.Halted && next.Role == plan.Sealing {
+		next.Loss = new(*state.Loss)
+		if err := m.listTorn(ctx, next.Loss); err != nil {
+			return err
+		}
+	}
+	return m.store(ctx, state, survey, next, why)
+}
+
+// listTorn finds the transactions of which a part may be missing. Those with a marker from before the standby was last
+// complete are whole, or still open somewhere.
+func (m *manager) listTorn(ctx context.Context, loss *plan.Loss) error {
+	const listedMax, nameMax, slackMs = 5, 200, 1000
+	within := m.runner.Now().UnixMilli() - loss.CompleteMs + slackMs
+	answers, errs := m.askAll(ctx, m.leaders(), reachTimeout, &plan.Order{Action: plan.Suspects, WithinMs: within})
+	byProducer := map[int64]*plan.Transaction{}
+	for i, answer := range answers {
+		if errs[i] != nil || answer.Waiting != "" {
+			return waiting(fmt.Sprintf("the transactions cannot be listed: %v", cmp.Or(errs[i], error(waiting(answer.Waiting)))))
+		}
+		for _, found := range answer.Transactions {
+			x := cmp.Or(byProducer[found.ProducerID], &plan.Transaction{ProducerID: found.ProducerID})
+			x.Open, x.Ended = append(x.Open, found.Open...), append(x.Ended, found.Ended...)
+			x.Open, x.Ended = x.Open[:min(len(x.Open), listedMax)], x.Ended[:min(len(x.Ended), listedMax)]
+			byProducer[found.ProducerID] = x
+		}
+	}
+	producers := slices.Sorted(maps.Keys(byProducer))
+	loss.Torn, loss.TornCount, producers = nil, len(producers), producers[:min(len(producers), plan.TornMax)]
+	if len(producers) == 0 {
+		return nil
+	}
+	answers, _ = m.askAll(ctx, m.leaders(), reachTimeout, &plan.Order{Action: plan.Name, Producers: producers}) // a name is only a help
+	for _, answer := range answers {
+		for _, named := range answer.Transactions {
+			if x := byProducer[named.ProducerID]; x != nil {
+				x.ID = named.ID[:min(len(named.ID), nameMax)]
+			}
+		}
+	}
+	for _, id := range producers {
+		loss.Torn = append(loss.Torn, *byProducer[id])
+	}
+	return nil
+}
