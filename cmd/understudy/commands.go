@@ -19,7 +19,7 @@ var groups = []struct {
 }{
 	{serverGroup, []string{"start", "stop", "broker", "coordinator", "container", "demo"}},
 	{"See how a cluster is:", []string{"console", "cluster", "doctor", "explain", "verify"}},
-	{"Work with a cluster:", []string{"topic", "partition", "group", "config", "produce", "consume", "tier", "znode", "roll"}},
+	{"Work with a cluster:", []string{"topic", "partition", "group", "config", "produce", "consume", "tier", "standby", "znode", "roll"}},
 	{"Other commands:", []string{"tool", "completion", "help"}},
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"understudy"
 	"understudy/internal/process/config"
+	"understudy/internal/tools/cli"
 )
 
 const defaultData = "understudy-data"
@@ -22,6 +24,7 @@ func startCommand() *cobra.Command {
 	var page, background bool
 	var timeout time.Duration
 	var overrides []string
+	var follow string
 	cmd := &cobra.Command{
 		Use:   "start",
 		Short: "Start a coordinator and a broker in one process, without configuration",
@@ -41,7 +44,7 @@ func startCommand() *cobra.Command {
 				}
 				return startInBackground(cmd.Context(), cmd.OutOrStdout(), options.Data, timeout)
 			}
-			return withUnitRemedy(runStart(cmd.Context(), options, log, page))
+			return withUnitRemedy(runStart(cmd.Context(), options, log, page, follow))
 		},
 	}
 	log.register(cmd)
@@ -52,6 +55,7 @@ func startCommand() *cobra.Command {
 	cmd.Flags().IntVar(&options.Brokers, "brokers", 1, "number of brokers; without the flag, a used data directory keeps its own")
 	cmd.Flags().BoolVar(&page, "page", true, "serve a page that shows the cluster, on this machine only")
 	cmd.Flags().StringArrayVar(&overrides, "override", nil, "key=value, a setting of all brokers, with Kafka's key; can be repeated")
+	cmd.Flags().StringVar(&follow, "follow", "", "be the standby of a cluster: HOST:PORT, or a file with client properties; see docs/standby.md")
 	cmd.Flags().BoolVar(&options.Faults, "faults", false, "let programs on this machine kill brokers and provoke other failures, for tests; see docs/faults.md")
 	cmd.Flags().BoolVar(&background, "background", false, `return when the cluster serves, and leave it running until "understudy stop"`)
 	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "with --background: give up if the cluster does not serve by then")
@@ -71,7 +75,7 @@ func properties(overrides []string) (map[string]string, error) {
 	return set, nil
 }
 
-func runStart(ctx context.Context, options understudy.Config, log logging, page bool) error {
+func runStart(ctx context.Context, options understudy.Config, log logging, page bool, follow string) error {
 	stop := signals()
 	logger, err := log.logger()
 	if err != nil {
@@ -90,6 +94,11 @@ func runStart(ctx context.Context, options understudy.Config, log logging, page 
 			return nil
 		}
 		return err
+	}
+	if follow != "" {
+		if err := cli.Follow(starting, strings.Join(cluster.Kafka(), ","), follow, os.Stderr); err != nil {
+			return errors.Join(fmt.Errorf("--follow: %w", err), stopWithin(logger, shutdownBound, cluster))
+		}
 	}
 	var running service = cluster
 	shown := ""
@@ -115,6 +124,10 @@ func runStart(ctx context.Context, options understudy.Config, log logging, page 
 		}
 	}
 	addrs := cluster.Kafka()
-	ready("kafka=%s zookeeper=%s data=%s%s  try: kcat -b %s -P -t hello", strings.Join(addrs, ","), cluster.ZooKeeper(), options.Data, shown, addrs[0])
+	try := "kcat -b " + addrs[0] + " -P -t hello"
+	if follow != "" {
+		try = "understudy standby status -c " + addrs[0]
+	}
+	ready("kafka=%s zookeeper=%s data=%s%s  try: %s", strings.Join(addrs, ","), cluster.ZooKeeper(), options.Data, shown, try)
 	return serve(logger, stop, running)
 }

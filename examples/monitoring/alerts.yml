@@ -100,6 +100,20 @@ groups:
         annotations:
           summary: "Tiered storage fails for {{ $value }} replicas on {{ $labels.instance }}"
           action: "understudy doctor or the log of the broker names the cause. The disks fill while segments cannot be copied."
+      - alert: StandbyLags
+        expr: max without (instance) (understudy_standby_lag_seconds) > 60
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A failover to the standby would lose the records of {{ $value | humanizeDuration }}"
+          action: "understudy standby status names the topics and the cause."
+      - alert: StandbyDiffers
+        expr: max without (instance) (understudy_standby_stopped_partitions + understudy_standby_gone_topics + understudy_standby_problems) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The standby does not follow its source in everything"
+          action: "understudy standby status says what to do."
       - alert: CoordinatorWithoutState
         expr: understudy_coordinator_damage_found_total > understudy_coordinator_damage_repaired_total
         for: 5m

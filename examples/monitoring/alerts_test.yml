@@ -15,6 +15,11 @@ tests:
       - {series: 'understudy_damage_unrepaired{instance="b"}', values: '2x8 0x52'}
       - {series: 'understudy_remote_failing_replicas{instance="a"}', values: '3x60'}
       - {series: 'understudy_remote_failing_replicas{instance="b"}', values: '3x8 0x52'}
+      - {series: 'understudy_standby_lag_seconds{instance="a"}', values: '90x12 stale'}
+      - {series: 'understudy_standby_lag_seconds{instance="b"}', values: '_x12 90x48'}
+      - {series: 'understudy_standby_stopped_partitions{instance="a"}', values: '0x60'}
+      - {series: 'understudy_standby_gone_topics{instance="a"}', values: '1x60'}
+      - {series: 'understudy_standby_problems{instance="a"}', values: '0x60'}
       - {series: 'understudy_coordinator_damage_found_total{instance="a"}', values: '1x60'}
       - {series: 'understudy_coordinator_damage_repaired_total{instance="a"}', values: '0x60'}
       - {series: 'understudy_coordinator_damage_found_total{instance="b"}', values: '1x60'}
@@ -57,6 +62,20 @@ tests:
             exp_annotations:
               summary: "Tiered storage fails for 3 replicas on a"
               action: "understudy doctor or the log of the broker names the cause. The disks fill while segments cannot be copied."
+      - eval_time: 6m
+        alertname: StandbyLags
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: "A failover to the standby would lose the records of 1m 30s"
+              action: "understudy standby status names the topics and the cause."
+      - eval_time: 6m
+        alertname: StandbyDiffers
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: "The standby does not follow its source in everything"
+              action: "understudy standby status says what to do."
       - eval_time: 6m
         alertname: CoordinatorWithoutState
         exp_alerts:

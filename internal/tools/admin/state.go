@@ -20,6 +20,7 @@ import (
 	"understudy/internal/platform/socket"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
+	"understudy/internal/streaming/standby/plan"
 )
 
 // ClusterState is what the tools know of a cluster.
@@ -48,8 +49,9 @@ type ClusterState struct {
 	Unread      []string              // what brokers that run have failed to tell
 	ReportsErr  error                 // why the ensemble's reports of brokers and elections are missing
 
-	At               time.Time // when the brokers were asked
-	Readers          *Readers  // nil: not read
+	At               time.Time    // when the brokers were asked
+	Readers          *Readers     // nil: not read
+	Standby          *plan.Answer // nil: the cluster is active
 	Unresponsive     journal.Verdict
 	Silences         []journal.Silence
 	LossyElections   []journal.Event
@@ -170,7 +172,7 @@ func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*Clus
 		return state, nil
 	}
 	state.Sight = state.ReadSight(ctx, client, stored)
-	if withConsumers {
+	if state.readStandby(ctx, client); withConsumers && state.Standby == nil { // a standby has no groups
 		state.readConsumers(ctx, client)
 	}
 	// This comes last. A broker without its ensemble does not answer it, nor later requests on the same connection.

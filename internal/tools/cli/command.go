@@ -23,7 +23,7 @@ import (
 func Commands() []*cobra.Command {
 	return StrictFlags(
 		clusterCommand(), topicCommand(), partitionCommand(), groupCommand(), configCommand(), znodeCommand(), produceCommand(),
-		consumeCommand(), tierCommand(), doctorCommand(), rollCommand(), consoleCommand(),
+		consumeCommand(), tierCommand(), standbyCommand(), doctorCommand(), rollCommand(), consoleCommand(),
 	)
 }
 

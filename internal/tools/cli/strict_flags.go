@@ -56,7 +56,7 @@ func danger(cmd *cobra.Command, args []string, name string, values []string) str
 	is := func(names ...string) bool { return slices.Contains(names, name) }
 	switch {
 	case last == "" && is("zookeeper") && cmd.Flag("cluster").Value.String() != "": // those of the cluster that is named
-	case last == "" && is("cluster", "zookeeper", "server", "listen", "run", "stop", "start", "undo"):
+	case last == "" && is("cluster", "zookeeper", "server", "listen", "run", "stop", "start", "undo", "fence", "redirect"):
 		// An unset variable would select other servers, open a port to all, or leave out a step of a restart.
 		return "it is empty; give a value, or leave the flag out"
 	case is("save") && strings.HasPrefix(last, "--"): // the name is missing, and the next flag would lose its effect
@@ -67,13 +67,13 @@ func danger(cmd *cobra.Command, args []string, name string, values []string) str
 	return ""
 }
 
-// destroys reports whether a call deletes or replaces something. The commands that can do so have --dry-run.
+// destroys reports whether a call deletes or replaces something. The commands that can do so have --dry-run or --yes.
 func destroys(cmd *cobra.Command, args []string) bool {
 	if cmd.Name() == "znode" && !strings.HasPrefix(args[0], "set") && !strings.HasPrefix(args[0], "del") {
 		return false
 	}
 	dry := cmd.Flag("dry-run")
-	return dry != nil && dry.Value.String() == "false"
+	return dry != nil && dry.Value.String() == "false" || cmd.Flag("yes") != nil
 }
 
 // givenValues remembers each value of a flag.

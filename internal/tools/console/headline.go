@@ -58,12 +58,13 @@ func (c *clusterView) headline(more doctor.Findings, doubt string) *headline {
 	// Other warnings are about what may happen. They follow the headline, and do not mark every page.
 	urgent := slices.IndexFunc(findings, func(f doctor.Finding) bool {
 		return f.Severity == doctor.Critical ||
-			f.Severity == doctor.Warning && (f.Kind == doctor.RecordsLost || f.Kind == doctor.ReadersHindered || slices.Contains(more, f))
+			f.Severity == doctor.Warning && (f.Kind == doctor.RecordsLost || f.Kind == doctor.ReadersHindered || f.Kind == doctor.Closed || slices.Contains(more, f))
 	})
 	if urgent < 0 && c.trouble != (trouble{}) && len(findings) > 0 && findings[0].Severity == doctor.Warning {
 		urgent = 0
 	}
 	critical := urgent >= 0 && findings[urgent].Severity == doctor.Critical
+	closed := slices.IndexFunc(findings, func(f doctor.Finding) bool { return f.Kind == doctor.Closed })
 	switch down := c.down(); {
 	case len(c.Brokers) == 0 && c.partitions == 0: // an ensemble without Kafka
 		h.Others = more
@@ -84,6 +85,8 @@ func (c *clusterView) headline(more doctor.Findings, doubt string) *headline {
 			h.Class = "bad"
 		}
 		h.Text, h.Problem = h.Problem, ""
+	case closed >= 0:
+		promote("good", closed)
 	case c.health == nil && !c.partial:
 		h.Records = "The brokers have not been examined yet: their addresses, disks and lost records, and what this user may not see."
 	}

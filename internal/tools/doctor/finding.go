@@ -36,6 +36,7 @@ const (
 	RecordsLost                 // or they may be; a note is only about acks=1
 	ReadersHindered             // a group misses records, or a transaction holds them back
 	Incomplete                  // the brokers have not told everything, so there may be more
+	Closed                      // the cluster is a standby, or fenced
 )
 
 // Finding is something that is wrong, and what to do about it. Doctor, the console and explain show the same ones.

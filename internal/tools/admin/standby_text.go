@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"understudy/internal/streaming/standby/plan"
+)
+
+// RoleText says what a cluster does.
+func RoleText(state *plan.State) string {
+	switch {
+	case state.Role == plan.Fenced:
+		return fmt.Sprintf("This cluster is fenced since %s: the cluster %s is taking over, or has taken over.", TimeText(time.UnixMilli(state.FencedMs)), state.FencedBy)
+	case state.Role == plan.Active && state.Promotion == 0:
+		return "This cluster is active, and no standby."
+	case state.Role == plan.Active && state.Loss == nil:
+		return fmt.Sprintf("This cluster is active. It has taken over from %s in a switch.", state.Source)
+	case state.Role == plan.Active:
+		return fmt.Sprintf("This cluster is active. It has taken over from %s in a failover.", state.Source)
+	case state.Loss != nil:
+		return fmt.Sprintf(`A failover from %s has begun. If no command runs, finish it with "understudy standby failover".`, state.Source)
+	case state.Switching:
+		return fmt.Sprintf(`A switch from %s has begun, so the source may be fenced. If no command runs, repeat it, or add --cancel.`, state.Source)
+	}
+	return fmt.Sprintf("This cluster follows %s (%s), %s.", state.Source, state.SourceID, RateText(state.Rate))
+}
+
+// LagText says how far a standby is.
+func LagText(status *plan.Status) string {
+	if status.CompleteMs > 0 {
+		return fmt.Sprintf("It lags by %s.", SecondsText(status.AtMs-status.CompleteMs))
+	}
+	var all plan.TopicStatus
+	for _, t := range status.Topics {
+		all.Offsets, all.Behind, all.Unmeasured = all.Offsets+t.Offsets, all.Behind+t.Behind, all.Unmeasured+t.Unmeasured
+	}
+	return fmt.Sprintf("Its first copy is in progress: %s.", ProgressText(&all))
+}
+
+// SecondsText writes a lag.
+func SecondsText(ms int64) string { return fmt.Sprintf("%.1f s", float64(max(ms, 0))/1000) }
+
+// ProgressText says how far a first copy is.
+func ProgressText(t *plan.TopicStatus) string {
+	var parts []string
+	if t.Offsets > 0 {
+		parts = append(parts, fmt.Sprintf("%d%% of %d offsets", int(100*float64(t.Offsets-t.Behind)/float64(t.Offsets)), t.Offsets))
+	}
+	if t.Unmeasured > 0 {
+		parts = append(parts, fmt.Sprintf("%d partition%s not measured yet", t.Unmeasured, Plural(t.Unmeasured)))
+	}
+	if len(parts) == 0 {
+		return "no records yet"
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// RateText writes plan.State.Rate.
+func RateText(rate int64) string {
+	if rate == 0 {
+		return "without a limit"
+	}
+	return "at up to " + humanize.Bytes(uint64(rate)) + "/s"
+}

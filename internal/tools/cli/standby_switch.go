@@ -1,0 +1,231 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"understudy/internal/streaming/standby/plan"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli/tools"
+)
+
+func switchCommand(t *standbyTarget) *cobra.Command {
+	var w switching
+	var cancel bool
+	cmd := &cobra.Command{
+		Use: "switch", Short: "Take over from a source that runs, and lose nothing", Args: cobra.NoArgs,
+		Long: `It waits for a small lag, fences the source, copies the rest, opens the standby, and redirects the clients:
+
+    understudy standby switch --fence './close-clients-port' --undo './open-clients-port' --redirect './move-addresses'
+
+An understudy source fences itself. Each command runs once, in sh, and must be safe to repeat. If the standby does not open
+within --timeout, or you interrupt, the fence is lifted. If this command is killed, run it again.`,
+		RunE: t.do(func(s *standby, ctx context.Context, _ []string) error {
+			ctx, stop := signal.NotifyContext(ctx, tools.StopSignals()...)
+			defer stop()
+			if w.standby = s; cancel {
+				return w.cancel(ctx)
+			}
+			return w.run(ctx)
+		}),
+	}
+	cmd.Flags().StringVar(&w.fence, "fence", "", "the command that keeps all clients from the source, but not the standby")
+	cmd.Flags().StringVar(&w.undo, "undo", "", "the command that lifts that fence")
+	cmd.Flags().StringVar(&w.redirect, "redirect", "", "the command that leads clients to the standby, once it is open")
+	cmd.Flags().StringSliceVar(&w.clients, "clients", nil,
+		`the addresses that must not answer after the fence, or "none"; by default the source's other advertised listeners`)
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "end a switch that was killed, and lift its fence")
+	cmd.MarkFlagsRequiredTogether("fence", "undo")
+	return cmd
+}
+
+// switching runs the operator's commands around the steps of plan.State.StepSwitch.
+type switching struct {
+	*standby
+	fence, undo, redirect string
+	clients               []string
+}
+
+func (w *switching) run(ctx context.Context) error {
+	answer, err := w.order(ctx, &plan.Order{Action: plan.ShowState})
+	if err != nil {
+		return err
+	}
+	if answer.State.HasDone(&plan.Order{Action: plan.Advance, Switch: answer.State.Switch}) {
+		return w.conclude(ctx, &answer.State, "This cluster has taken over already.")
+	}
+	if !answer.State.Role.IsStandby() || answer.State.Loss != nil {
+		return answer.State.WrongRole()
+	}
+	resumed := answer.State.Switching
+	selfFence, err := w.prepare(ctx, resumed)
+	if err == nil {
+		answer, err = w.order(ctx, &plan.Order{Action: plan.Begin, SelfFence: selfFence})
+	}
+	if err != nil && resumed {
+		return fmt.Errorf("%w; an earlier switch may have left the source fenced, and --cancel lifts that", err)
+	} else if err != nil {
+		return err
+	}
+	began, advance := time.Now(), &plan.Order{Action: plan.Advance, Switch: answer.State.Switch}
+	if err = w.closeSource(ctx, selfFence); err == nil {
+		began = time.Now()
+		answer, err = w.order(ctx, advance)
+	}
+	if err != nil {
+		var failed error
+		if answer, failed = w.giveUp(context.WithoutCancel(ctx), advance.Switch); !answer.State.HasDone(advance) {
+			return errors.Join(fmt.Errorf("the switch has failed: %w", err), failed)
+		}
+	}
+	return w.conclude(ctx, &answer.State, fmt.Sprintf("This cluster has taken over, %.1f s after the fence.", time.Since(began).Seconds()))
+}
+
+// prepare returns whether the source fences itself.
+func (w *switching) prepare(ctx context.Context, resumed bool) (bool, error) {
+	answer, err := w.order(ctx, &plan.Order{Action: plan.Check})
+	if err != nil {
+		return false, err
+	}
+	review := answer.Review
+	w.showReview(review)
+	switch {
+	case len(review.Refusals)+len(review.Obstacles) > 0:
+		return false, fmt.Errorf("the switch is refused: %s", tools.Printable(slices.Concat(review.Refusals, review.Obstacles)[0]))
+	case review.SelfFence:
+		return true, nil
+	case w.fence == "":
+		return false, errors.New("the source cannot fence itself: give --fence and --undo")
+	case slices.Equal(w.clients, []string{"none"}):
+		w.clients = nil
+		return false, nil
+	case len(w.clients) == 0:
+		w.clients = review.Clients
+	}
+	if len(w.clients) == 0 {
+		return false, errors.New(`the source has no listener only for clients, so the fence cannot be tested: give their addresses with --clients, or "none"`)
+	}
+	open := admin.Answering(ctx, w.clients)
+	if silent := slices.DeleteFunc(slices.Clone(w.clients), func(a string) bool { return slices.Contains(open, a) }); len(silent) > 0 && !resumed {
+		w.note("WARN: the fence cannot be tested at %s, which does not answer this machine even now", admin.Some(silent))
+	}
+	return false, nil
+}
+
+func (w *switching) closeSource(ctx context.Context, selfFence bool) error {
+	if err := w.execute(ctx, "--fence", w.fence); err != nil || selfFence {
+		return err
+	}
+	return w.poll(ctx, 0, func() string {
+		if open := admin.Answering(ctx, w.clients); len(open) > 0 {
+			return "the fence has left open " + tools.Printable(admin.Some(open))
+		}
+		return ""
+	})
+}
+
+// giveUp lifts the fence only with the proof that this attempt will never open the standby, and that no later one has begun.
+func (w *switching) giveUp(ctx context.Context, number int64) (*plan.Answer, error) {
+	answer, err := w.order(ctx, &plan.Order{Action: plan.Cancel, Switch: number})
+	if err != nil {
+		return answer, fmt.Errorf("the source stays as it is, and may be fenced: %w. Run this command again, or with --cancel", err)
+	}
+	if err := w.execute(ctx, "--undo", w.undo); err != nil {
+		return answer, fmt.Errorf("the standby follows again, but the source may be fenced: %w", err)
+	}
+	if w.undo == "" && !answer.State.SelfFence {
+		w.note("The standby follows again. If you have fenced the source, lift that now.")
+	} else {
+		w.note("The fence is lifted, and the standby follows again.")
+	}
+	return answer, nil
+}
+
+func (w *switching) cancel(ctx context.Context) error {
+	answer, err := w.order(ctx, &plan.Order{Action: plan.ShowState})
+	switch {
+	case err != nil:
+		return err
+	case !answer.State.Role.IsStandby() || answer.State.Loss != nil:
+		return answer.State.WrongRole()
+	}
+	if answer, err = w.giveUp(context.WithoutCancel(ctx), answer.State.Switch); err != nil || !w.json {
+		return err
+	}
+	return PrintJSON(w.out, standbyReport{State: answer.State})
+}
+
+func (w *switching) conclude(ctx context.Context, state *plan.State, sentence string) error {
+	if err := w.execute(context.WithoutCancel(ctx), "--redirect", w.redirect); err != nil {
+		return fmt.Errorf("this cluster has taken over, but clients may not reach it: %w. Keep the source fenced, and run this command again", err)
+	}
+	if w.redirect == "" {
+		sentence += " Lead the clients to it now."
+	}
+	return w.done(standbyReport{State: *state}, "%s", sentence)
+}
+
+// execute runs an operator's command, if there is one.
+func (s *standby) execute(ctx context.Context, flag, command string) error {
+	if command == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.limit)
+	defer cancel()
+	running := exec.CommandContext(ctx, "sh", "-c", command)
+	running.Stdout, running.Stderr = os.Stderr, os.Stderr
+	if err := running.Run(); err != nil {
+		return fmt.Errorf("the command of %s has failed: %w", flag, err) // its text may have a password
+	}
+	return nil
+}
+
+func failoverCommand(t *standbyTarget) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use: "failover", Short: "Take over from a source that is lost; show what is missing, and ask", Args: cobra.NoArgs,
+		Long: `It never touches the source. Keep clients from returning there. Open transactions are aborted, and each partition's offsets
+jump ahead, so that no consumer skips a new record. If this command is killed, run it again.`,
+		RunE: t.do(func(s *standby, ctx context.Context, _ []string) error { return s.failover(ctx, yes) }),
+	}
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	return cmd
+}
+
+func (s *standby) failover(ctx context.Context, yes bool) error {
+	order := &plan.Order{Action: plan.Failover}
+	answer, err := s.order(ctx, &plan.Order{Action: plan.ShowLoss})
+	if err != nil && !answer.State.HasDone(order) {
+		return err
+	}
+	if answer.State.Loss == nil {
+		status := answer.Status
+		s.showLags(status, func(t *plan.TopicStatus) bool { return t.Behind > 0 || len(remarksOn(t)) > 0 })
+		s.sayEach("Problem: ", status.Obstacles())
+		s.showLoss(answer.Loss)
+		consequence := "A failover cannot be undone."
+		if !slices.ContainsFunc(status.Problems, func(p string) bool { return strings.HasPrefix(p, plan.Silent) }) {
+			consequence += ` The source seems to run, and stays open; "understudy standby switch" would lose nothing.`
+		}
+		if err := s.confirm(ctx, yes, consequence); err != nil {
+			return err
+		}
+	}
+	if answer, err = s.order(ctx, order); err != nil {
+		return fmt.Errorf("%w; the failover may have begun, and this command continues it", err)
+	}
+	s.say("This cluster has taken over. Lead the clients to it, and restart those with transactions.")
+	if s.showLoss(answer.State.Loss); s.json {
+		return PrintJSON(s.out, standbyReport{State: answer.State})
+	}
+	return nil
+}

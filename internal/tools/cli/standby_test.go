@@ -1,0 +1,349 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/admin"
+)
+
+// site is one of two clusters. Each command names its own.
+type site struct{ *stage }
+
+func newSite(t *testing.T, brokers int, settings ...string) site {
+	t.Helper()
+	properties, err := parsePairs(append(settings, "transaction.state.log.num.partitions=1"), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return site{newStageWith(t, brokers, properties)}
+}
+
+func (s site) address() string { return strings.Join(s.Kafka(), ",") }
+
+func (s site) expect(line, pattern string) {
+	s.t.Helper()
+	s.stage.expect(line+" -c "+s.address(), pattern)
+}
+
+func (s site) await(line, pattern string) {
+	s.t.Helper()
+	s.stage.await(line+" -c "+s.address(), pattern)
+}
+
+func (s site) topic(name string, records int, replicas ...[]int32) {
+	s.t.Helper()
+	s.t.Setenv(clusterVariable, s.address())
+	s.stage.topic(name, records, replicas...)
+}
+
+func (s site) follow(source site, flags string) {
+	s.t.Helper()
+	s.expect("standby follow "+source.address()+" "+flags, "This cluster follows it.* ok$")
+	s.awaitRecordsOf(source)
+}
+
+// application is a client that is none of our tools, so a fence applies to it.
+func (s site) application(options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(s.Kafka()...), kgo.MetadataMinAge(10*time.Millisecond),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	s.must(err)
+	s.t.Cleanup(client.Close)
+	return client
+}
+
+func (s site) write(client *kgo.Client, topic string, keys ...string) (last int64) {
+	s.t.Helper()
+	for _, key := range keys {
+		r, err := client.ProduceSync(s.t.Context(), &kgo.Record{Topic: topic, Key: []byte(key)}).First()
+		s.must(err)
+		last = r.Offset
+	}
+	return last
+}
+
+func (s site) expectNoWrites(topic string) {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), 500*time.Millisecond)
+	defer cancel()
+	client := s.application(kgo.DisableIdempotentWrite(), kgo.RecordRetries(1))
+	if client.ProduceSync(ctx, &kgo.Record{Topic: topic}).FirstErr() == nil {
+		s.t.Fatal("it has taken a record")
+	}
+	client.Close()
+}
+
+func (s site) ends() map[string]int64 {
+	ends := map[string]int64{}
+	topics, _ := s.client.ListTopicsWithInternal(s.t.Context()) // the callers ask again
+	listed, _ := s.client.ListEndOffsets(s.t.Context(), topics.Names()...)
+	listed.Each(func(o kadm.ListedOffset) { ends[fmt.Sprint(o.Topic, "-", o.Partition)] = o.Offset })
+	return ends
+}
+
+func (s site) awaitRecordsOf(source site) {
+	s.t.Helper()
+	for began := time.Now(); !maps.Equal(s.ends(), source.ends()); s.must(untilNextPoll(s.t.Context())) {
+		if time.Since(began) > time.Minute {
+			s.t.Fatalf("ends %v, want %v\n%s", s.ends(), source.ends(), s.run(s.t.Context(), "standby status -c "+s.address()))
+		}
+	}
+	s.await("standby status", "It lags by")
+}
+
+// expectCommitted compares the offsets and keys of a topic's first partition.
+func (s site) expectCommitted(topic string, want ...string) {
+	s.t.Helper()
+	s.await("consume --to-end --committed --partition 0 --format %o=%k "+topic, "^"+strings.Join(want, " ")+" ")
+}
+
+func TestStandbyFollowsRecordsTopicsAndSettings(t *testing.T) {
+	longtest.Slow(t)
+	source, standby := newSite(t, 2, "log.retention.ms=123456789"), newSite(t, 3)
+	source.topic("early", 30, []int32{1, 2}, []int32{2, 1})
+	standby.expect("standby status", "^This cluster is active, and no standby. ok$")
+	standby.expect("standby check "+source.address(), "with 2 brokers, 1 topic and 2 partitions.* This cluster can follow it. ok$")
+	standby.follow(source, "--rate 20MB")
+	standby.expect("standby status", "at up to 20 MB/s. It lags by .* early 2 0 ")
+	standby.expect("config show topic/early", "retention.ms dynamic topic 123456789")
+	standby.expect("doctor", "This cluster follows .* It lags by .* ok$")
+	standby.expectNoWrites("early")
+	standby.expect("topic create own", "error: .*standby")
+
+	source.topic("late", 5, []int32{1})
+	_, err := source.client.UpdatePartitions(t.Context(), 3, "early")
+	source.must(err)
+	source.expect("config set topic/early max.message.bytes=5000", " ok$")
+	_, err = source.client.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: new("batch")}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1024}},
+	}})
+	source.must(err)
+	for id := 1; id <= 2; id++ {
+		standby.provoke(understudy.Fault{Kind: understudy.Kill, Broker: id})
+		source.provoke(understudy.Fault{Kind: understudy.Restart, Broker: id})
+		source.write(source.application(), "early", "more")
+		standby.provoke(understudy.Fault{Kind: understudy.Restart, Broker: id})
+	}
+	standby.awaitRecordsOf(source)
+	standby.await("standby check", "Nothing prevents a switch")
+	standby.expect("standby verify", "early: 62 records agree. late: 5 records agree. No differences in 67 records")
+	standby.await("config show topic/early", "max.message.bytes dynamic topic 5000")
+	standby.expect("znode get /config/clients/batch", `"producer_byte_rate":"1024"`)
+}
+
+func TestSwitchKeepsOffsetsAndOpenTransactionsAndGoesBack(t *testing.T) {
+	longtest.Slow(t)
+	first, second := newSite(t, 2), newSite(t, 2)
+	first.topic("orders", 0, []int32{1, 2})
+	producer := first.application(kgo.TransactionalID("till"))
+	first.must(producer.BeginTransaction())
+	first.write(producer, "orders", "a")
+	first.must(producer.EndTransaction(t.Context(), kgo.TryCommit))
+	first.must(producer.BeginTransaction())
+	first.write(producer, "orders", "open")
+	first.must(first.client.CommitAllOffsets(t.Context(), "billing", kadm.Offsets{"orders": {0: {Topic: "orders", At: 1, LeaderEpoch: 0}}}))
+	second.follow(first, "")
+
+	second.expect("standby switch", "This cluster has taken over, .* ok$")
+	second.expect("standby switch", "has taken over already.* ok$")
+	first.expect("standby status", "^This cluster is fenced since")
+	first.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 1})
+	first.expectNoWrites("orders")
+	second.await("group show billing", "orders 0 1 ")
+	open, err := second.client.DescribeTransactions(t.Context(), "till")
+	if err != nil || open["till"].State != "Ongoing" {
+		t.Fatalf("the transaction is %+v, %v", open, err)
+	}
+	_, _, err = second.application(kgo.TransactionalID("till")).ProducerID(t.Context()) // aborts it
+	second.must(err)
+	second.write(second.application(), "orders", "b")
+	second.expectCommitted("orders", "0=a", "4=b")
+
+	first.follow(second, "")
+	first.expect("standby switch", "This cluster has taken over, .* ok$")
+	second.expectNoWrites("orders")
+	first.write(first.application(), "orders", "c")
+	first.expectCommitted("orders", "0=a", "4=b", "5=c")
+}
+
+func TestFailedSwitchLiftsItsFence(t *testing.T) {
+	source, standby := newSite(t, 1), newSite(t, 1)
+	source.topic("orders", 1, []int32{1})
+	standby.follow(source, "")
+	standby.expect("standby switch --fence false --undo true", "The fence is lifted.* error: the switch has failed: the command of --fence has failed")
+	standby.expect("standby status", "^This cluster follows")
+	source.write(source.application(), "orders", "still")
+
+	standby.expect("standby switch --redirect false", "error: this cluster has taken over, but clients may not reach it")
+	standby.expect("standby switch --cancel", "error: this cluster is active")
+	source.expectNoWrites("orders")
+	source.expect("standby unfence", "both take writes .* error: nothing was changed")
+	source.expect("standby unfence --yes", "This cluster is active.* ok$")
+	source.write(source.application(), "orders", "again")
+}
+
+func TestFailoverCommitsNoLostTransactionAndReusesNoOffset(t *testing.T) {
+	source, standby := newSite(t, 1), newSite(t, 2)
+	source.topic("orders", 0, []int32{1})
+	source.write(source.application(), "orders", "a")
+	producer := source.application(kgo.TransactionalID("till"))
+	source.must(producer.BeginTransaction())
+	source.write(producer, "orders", "open")
+	standby.follow(source, "")
+	standby.expect("standby failover", "till .* orders-0 .* The source seems to run.* error: nothing was changed")
+
+	standby.expect("standby failover --yes", "This cluster has taken over.* till .* orders-0 .* ok$")
+	standby.expect("standby status", "in a failover.* till")
+	known, _ := standby.client.DescribeTransactions(t.Context(), "till") // each has its error
+	if known["till"].Err == nil {
+		t.Errorf("the transaction is %+v", known)
+	}
+	standby.write(standby.application(), "orders", "b")
+	standby.expectCommitted("orders", "0=a", "2000000000=b")
+
+	source.must(producer.EndTransaction(t.Context(), kgo.TryCommit)) // it was a rehearsal
+	source.expect("standby follow "+standby.address(), "add --force.* error: this cluster cannot follow")
+	source.expect("standby follow --force "+standby.address(), " ok$")
+	source.await("standby status", "orders are stopped, such as orders-0: its history has changed")
+	source.expectCommitted("orders", "0=a", "1=open")
+	source.await("standby status", "__transaction_state are stopped")
+	source.expect("standby recopy --yes", "Copying again: __transaction_state, orders.* ok$")
+	source.awaitRecordsOf(standby)
+	source.expectCommitted("orders", "0=a", "2000000000=b")
+}
+
+func TestStandbyKeepsWhatItsSourceLoses(t *testing.T) {
+	longtest.Slow(t)
+	source, standby := newSite(t, 1), newSite(t, 1)
+	for _, name := range []string{"deleted", "replaced"} {
+		source.topic(name, 0, []int32{1})
+		source.write(source.application(), name, "old")
+	}
+	standby.follow(source, "")
+	source.expect("topic delete deleted replaced", " ok$")
+	source.await("topic create replaced", " ok$")
+	source.write(source.application(), "replaced", "new", "newer")
+	standby.await("standby check", "does not list topic deleted.* replaced-0: the source has deleted the topic, and created it again.* error: ")
+	standby.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 1})
+	standby.expect("standby switch", "error: the switch is refused")
+	standby.await("doctor", "(?i)warning.* The standby does not follow .* does not list topic deleted")
+	standby.expect("standby verify replaced", "Difference: replaced-0: .* error: 1 partition with differences")
+	standby.expect("standby recopy --yes deleted", "error: the source does not list topic deleted")
+	standby.expectCommitted("deleted", "0=old")
+	standby.expectCommitted("replaced", "0=old")
+
+	standby.expect("topic delete deleted", " ok$")
+	standby.expect("standby recopy --yes", "Copying again: replaced")
+	standby.awaitRecordsOf(source)
+	standby.expectCommitted("replaced", "0=new", "1=newer")
+	standby.await("standby check", "Nothing prevents a switch")
+}
+
+func TestStandbyFollowsTheLogStart(t *testing.T) {
+	source, standby := newSite(t, 1), newSite(t, 2, "default.replication.factor=2")
+	source.topic("purged", 10, []int32{1})
+	purge := func(before int64) {
+		_, err := source.client.DeleteRecords(t.Context(), kadm.Offsets{"purged": {0: {Topic: "purged", At: before}}})
+		source.must(err)
+	}
+	purge(4)
+	standby.follow(source, "")
+	purge(8)
+	standby.await("consume --to-end --format %o purged", "^8 9 ")
+	standby.expect("standby switch", " ok$")
+	if offset := standby.write(standby.application(), "purged", "next"); offset != 10 {
+		t.Errorf("the next record has the offset %d", offset)
+	}
+}
+
+func TestFollowRefusesMistakes(t *testing.T) {
+	source, standby := newSite(t, 1), newSite(t, 1)
+	source.topic("theirs", 1, []int32{1})
+	standby.topic("ours", 1, []int32{1})
+	for line, want := range map[string]string{
+		"follow " + standby.address():                "The source has the id of this cluster",
+		"follow " + source.address():                 "This cluster has topics of its own: ours",
+		"follow " + source.ZooKeeper():               "cannot read the source",
+		"follow /no/such/file":                       "/no/such/file: no such file",
+		"follow admin:secret@" + source.address():    "^error: give the source as HOST:PORT, or as a file with client properties; a login belongs into that file$",
+		"follow --rate fast " + source.address():     "--rate fast: give bytes per second",
+		"switch":                                     "this cluster is active, and no standby",
+		"failover --yes":                             "this cluster is active, and no standby",
+		"verify":                                     "this cluster is active, and no standby",
+		"recopy --yes ours":                          "this cluster is active, and no standby",
+		"unfence --yes":                              "this cluster is not fenced",
+		"follow " + standby.file("client.id=nobody"): "add the addresses of brokers",
+	} {
+		standby.expect("standby "+line, want)
+	}
+	standby.write(standby.application(), "ours", "still")
+}
+
+func TestAnsweringTellsABrokerFromAClosedPort(t *testing.T) {
+	s := newSite(t, 2)
+	addresses := s.Kafka()
+	s.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 2})
+	if open := admin.Answering(t.Context(), addresses); !slices.Equal(open, addresses[:1]) {
+		t.Errorf("open are %v of %v", open, addresses)
+	}
+}
+
+func TestStandbyNamesItsRightsAndFollowsACLs(t *testing.T) {
+	longtest.Slow(t)
+	secured := func() (s *stage, as func(string) string) {
+		servers, as := startSecured(t, 1)
+		s = &stage{Cluster: servers, t: t}
+		s.client = s.connectBy(as("broker"))
+		return s, as
+	}
+	source, atSource := secured()
+	standby, atStandby := secured()
+	allow := func(s *stage, acls *kadm.ACLBuilder) {
+		_, err := s.client.CreateACLs(t.Context(), acls.ResourcePatternType(kadm.ACLPatternLiteral).AllowHosts())
+		s.must(err)
+	}
+	t.Setenv(clusterVariable, atSource("broker"))
+	source.topic("orders", 3, []int32{1})
+	t.Setenv(clusterVariable, atStandby("broker"))
+	login := atSource("alice")
+	standby.expect("standby follow "+login, `needs Describe on the cluster.* needs Read on the topic "\*".* error: this cluster cannot follow`)
+	allow(source, kadm.NewACLs().Allow("User:alice").Topics("*").Operations(kadm.OpRead, kadm.OpDescribeConfigs))
+	allow(source, kadm.NewACLs().Allow("User:alice").Clusters().Operations(kadm.OpDescribe, kadm.OpDescribeConfigs))
+	passing := kadm.NewACLs().Allow("User:passing").Topics("orders").Operations(kadm.OpWrite)
+	allow(source, passing)
+	allow(standby, kadm.NewACLs().Allow("User:local").Topics("orders").Operations(kadm.OpRead))
+
+	standby.await("standby follow "+login, "could fence itself in a switch, if its login had Alter.* ok$")
+	standby.await("standby verify", "orders: 3 records agree")
+	standby.await("znode get /kafka-acl/Topic/orders", "User:local.*User:passing|User:passing.*User:local")
+	standby.expect("znode get /understudy/standby", `^\{"version":1,"role":"following","source":"`+regexp.QuoteMeta(login)+`","source_id"`)
+	standby.await("standby failover --yes -c "+atStandby("alice"), "error: .*needs the right ALTER on the cluster")
+	standby.expect("standby switch", "error: the source cannot fence itself")
+	standby.expect("standby switch --fence true --undo true --timeout 200ms --clients "+source.Kafka()[0], "the fence has left open")
+
+	_, err := source.client.DeleteACLs(t.Context(), passing)
+	source.must(err)
+	standby.await("standby switch --fence true --undo true --clients none", "has taken over.* ok$")
+	standby.expect("znode get /kafka-acl/Topic/orders", `"acls":\[\{"principal":"User:local"[^}]*\}\]`)
+}
+
+func TestFollowAtAStartUndoesNoSwitch(t *testing.T) {
+	source, standby := newSite(t, 1), newSite(t, 1)
+	start := func() { standby.must(Follow(t.Context(), standby.address(), source.address(), t.Output())) }
+	start()
+	standby.await("standby status", "^This cluster follows.* It lags by")
+	standby.expect("standby switch", " ok$")
+	start()
+	standby.expect("standby status", "^This cluster is active")
+}
