@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"understudy/internal/process/config"
@@ -16,18 +17,30 @@ import (
 // DynamicConfig is the broker's configuration now: its own file, and the overrides in ZooKeeper.
 type DynamicConfig struct {
 	*Broker
-	current atomic.Pointer[config.BrokerLayers]
+	current atomic.Pointer[dynamicState]
+}
+
+type dynamicState struct {
+	layers        config.BrokerLayers
+	topicDefaults func() commitlog.LogConfig // computed once: the controller asks for each partition of a wave
 }
 
 // NewDynamicConfig returns the configuration of the file alone.
 func NewDynamicConfig(b *Broker) *DynamicConfig {
 	d := &DynamicConfig{Broker: b}
-	d.current.Store(&config.BrokerLayers{Static: b.Config.Values})
+	d.store(config.BrokerLayers{Static: b.Config.Values})
 	return d
 }
 
+func (d *DynamicConfig) store(layers config.BrokerLayers) {
+	d.current.Store(&dynamicState{layers, sync.OnceValue(func() commitlog.LogConfig {
+		defaults, _ := config.TopicValues(layers, nil) // TopicLog reports invalid values
+		return logconfig.Of(defaults)
+	})})
+}
+
 // Layers returns the sources that the broker's settings have now.
-func (d *DynamicConfig) Layers() config.BrokerLayers { return *d.current.Load() }
+func (d *DynamicConfig) Layers() config.BrokerLayers { return d.current.Load().layers }
 
 // Load reads the overrides of this broker and of the whole cluster. If that fails, the old ones
 // hold.
@@ -50,7 +63,7 @@ func (d *DynamicConfig) Load(ctx context.Context) error {
 	if err := layers.CheckProtections(); err != nil && d.Layers().Dynamic == nil { // at the start
 		return err
 	}
-	d.current.Store(&layers)
+	d.store(layers)
 	if ignored := layers.Ignored(); len(ignored) > 0 {
 		d.Logger.Warn("ignoring dynamic settings that have no effect here; delete them with kafka-configs, or set them in server.properties", "keys", ignored)
 	}
@@ -86,7 +99,4 @@ func (d *DynamicConfig) TopicLog(topic string) (commitlog.LogConfig, error) {
 }
 
 // TopicDefaults returns the configuration of the logs of a topic without settings of its own.
-func (d *DynamicConfig) TopicDefaults() commitlog.LogConfig {
-	defaults, _ := config.TopicValues(d.Layers(), nil) // TopicLog reports invalid values
-	return logconfig.Of(defaults)
-}
+func (d *DynamicConfig) TopicDefaults() commitlog.LogConfig { return d.current.Load().topicDefaults() }

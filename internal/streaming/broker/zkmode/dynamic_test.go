@@ -14,7 +14,7 @@ func TestTopicDefaultsWithoutAThrottle(t *testing.T) {
 	d := NewDynamicConfig(testBroker(t))
 	plain := d.TopicDefaults()
 	for name, changes := range map[string]bool{"follower.replication.throttled.rate": false, "log.segment.bytes": true} {
-		d.current.Store(&config.BrokerLayers{Dynamic: map[string]string{name: "1000000"}})
+		d.store(config.BrokerLayers{Dynamic: map[string]string{name: "1000000"}})
 		if changed := d.TopicDefaults() != plain; changed != changes {
 			t.Errorf("%s changes the topics' defaults: %v", name, changed)
 		}
