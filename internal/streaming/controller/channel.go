@@ -29,6 +29,9 @@ import (
 const (
 	refusalsNeeded = 2
 	redialLast     = time.Second
+	// Up to hurriedRefusals, the channel asks the ensemble again without a pause. The ensemble needs a few
+	// round trips to commit that a connection is lost, and clients are waiting.
+	hurriedRefusals = 5
 	// hangUpsOfDeath is how many short connections a dying process can end: the one that it had, and
 	// one that its port still accepted. After more, the channel pauses. The other end may be a proxy
 	// whose broker is down.
@@ -228,14 +231,17 @@ func (ch *channel) connect() peers.Connection {
 		if refusals >= refusalsNeeded {
 			presence = ch.askEnsemble()
 		}
-		if refusals >= refusalsNeeded && ch.hasEnded(presence) {
+		ended := refusals >= refusalsNeeded && ch.hasEnded(presence)
+		if ended {
 			ch.confirmed = false
 			ch.post(brokerRefused{ch.broker, ch.brokerEpoch})
 		}
 		if absence.Observe(presence, ch.runner.Now()) >= registry.DeathGrace {
 			ch.post(brokerDied{ch.broker, ch.brokerEpoch})
 		}
-		background.Sleep(ch.ctx, ch.runner, redial.Next())
+		if ended || !ch.reached || refusals < refusalsNeeded || refusals > hurriedRefusals {
+			background.Sleep(ch.ctx, ch.runner, redial.Next())
+		}
 	}
 	return nil
 }
