@@ -891,3 +891,26 @@ func wantDeleted(t *testing.T, w *world, id cluster.BrokerID) {
 		t.Error("the replica that is no longer assigned was not deleted")
 	}
 }
+
+// A new controller tells each broker about each of its partitions once, whether it has changed the state or not.
+func TestFailoverAnnouncesEachPartitionOnce(t *testing.T) {
+	w, _ := threeBrokers(t)
+	w.addTopic("untouched", []cluster.BrokerID{1, 3})
+	w.step(topicsChanged{})
+	w.unregister(2)
+	w.sends = nil
+	w.electedCore(3)
+	told := map[cluster.BrokerID][]string{}
+	for _, send := range w.sends {
+		if request, ok := send.Request.(*kmsg.LeaderAndISRRequest); ok {
+			for _, topic := range request.TopicStates {
+				told[send.To] = append(told[send.To], topic.Topic)
+			}
+		}
+	}
+	for _, id := range []cluster.BrokerID{1, 3} {
+		if !slices.Equal(told[id], []string{"t", "untouched"}) {
+			t.Errorf("broker %d was told about %v", id, told[id])
+		}
+	}
+}

@@ -87,6 +87,7 @@ func (e *elections) adjusted(o outcome, reason string) {
 	if o.before.Leader != p.state.Leader {
 		e.logElection(p, reason)
 	}
+	p.announced = true
 	e.tellLeader(p.assignment.Replicas, p, false)
 }
 

@@ -163,7 +163,7 @@ func (t *takeover) electAndAnnounce(next func()) {
 		}
 		t.flush()
 		for _, p := range parts {
-			if p.known {
+			if !p.announced {
 				t.tellLeader(p.assignment.Replicas, p, false)
 			}
 		}

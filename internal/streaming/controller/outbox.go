@@ -133,6 +133,14 @@ func sortedPartitions[V any](set map[*partition]V) []*partition {
 	return list
 }
 
+// ofFirstTopic counts the sorted partitions that have the topic of the first one.
+func ofFirstTopic(parts []*partition) (count int) {
+	for count < len(parts) && parts[count].topic == parts[0].topic {
+		count++
+	}
+	return count
+}
+
 func comparePartitions(a, b *partition) int { return a.tp.Compare(b.tp) }
 
 func (o *outbox) flushLeaderAndISR(out *pendingUpdates) {
@@ -156,10 +164,12 @@ func (o *outbox) leaderAndISRRequest(to cluster.BrokerID, set map[*partition]boo
 	request.BrokerEpoch = int64(o.brokers[to].Epoch)
 	leaders := map[cluster.BrokerID]struct{}{}
 	var current *kmsg.LeaderAndISRRequestTopicState
-	for _, p := range sortedPartitions(set) {
+	parts := sortedPartitions(set)
+	for i, p := range parts {
 		if current == nil || current.Topic != p.tp.Topic {
 			request.TopicStates = append(request.TopicStates, kmsg.LeaderAndISRRequestTopicState{Topic: p.tp.Topic, TopicID: p.topic.id})
 			current = &request.TopicStates[len(request.TopicStates)-1]
+			current.PartitionStates = slices.Grow(current.PartitionStates, ofFirstTopic(parts[i:]))
 		}
 		current.PartitionStates = append(current.PartitionStates, kmsg.LeaderAndISRRequestTopicPartition{
 			Topic:               p.tp.Topic,
@@ -244,13 +254,14 @@ func (o *outbox) unsettledTopics() []string {
 func (o *outbox) metadataStates(parts []*partition) []kmsg.UpdateMetadataRequestTopicState {
 	states := []kmsg.UpdateMetadataRequestTopicState{}
 	var current *kmsg.UpdateMetadataRequestTopicState
-	for _, p := range parts {
+	for i, p := range parts {
 		if !p.known {
 			continue
 		}
 		if current == nil || current.Topic != p.tp.Topic {
 			states = append(states, kmsg.UpdateMetadataRequestTopicState{Topic: p.tp.Topic, TopicID: p.topic.id})
 			current = &states[len(states)-1]
+			current.PartitionStates = slices.Grow(current.PartitionStates, ofFirstTopic(parts[i:]))
 		}
 		state := kmsg.UpdateMetadataRequestTopicPartition{
 			Topic:           p.tp.Topic,

@@ -36,6 +36,7 @@ func (n *topicNodes) readAll(then func()) {
 			var fresh []*partition
 			for i, name := range names {
 				if t := n.decode(name, &results[i]); t != nil {
+					n.log(slog.LevelInfo, "topic found", "topic", name, "partitions", len(t.partitions), "topicID", t.id)
 					fresh = append(fresh, t.partitions...)
 				}
 			}
@@ -70,7 +71,6 @@ func (n *topicNodes) decode(name string, result *registry.OpResult) *topic {
 		n.unreadable[name] = true
 		return nil
 	}
-	n.log(slog.LevelInfo, "topic found", "topic", name, "partitions", len(document.Partitions), "topicID", document.ID)
 	return n.addTopic(name, document)
 }
 

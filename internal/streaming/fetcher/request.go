@@ -85,6 +85,10 @@ func (f *fetcher) buildLocked() *kmsg.FetchRequest {
 	return request
 }
 
+// shortWaitPerPart lengthens shortFetchWait for a large session. In a wave of elections, each request makes the leader look
+// at thousands of partitions, which must not take the time that it needs for their new roles.
+const shortWaitPerPart = 8 * time.Microsecond
+
 // chooseWaitLocked returns how long the leader may hold the next request, and sets its grace.
 func (f *fetcher) chooseWaitLocked() time.Duration {
 	now, wait := f.Runner.Now(), f.MaxWait
@@ -93,7 +97,7 @@ func (f *fetcher) chooseWaitLocked() time.Duration {
 	}
 	switch {
 	case len(f.parts) >= manyPartitions && now.Sub(f.grown) < shortFetchPeriod:
-		wait, f.grace = min(wait, shortFetchWait), longPreemptGrace
+		wait, f.grace = min(wait, max(shortFetchWait, time.Duration(len(f.parts))*shortWaitPerPart)), longPreemptGrace
 	case len(f.parts) >= hugeSession:
 		wait, f.grace = min(wait, hugeWait), longPreemptGrace
 	default:

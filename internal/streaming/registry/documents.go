@@ -370,6 +370,10 @@ type eligibleDocument struct {
 
 // DecodePartitionState decodes the state of a partition. version is the znode's data version.
 func DecodePartitionState(tp cluster.TopicPartition, data []byte, version int32) (cluster.PartitionState, error) {
+	if state, ok := decodeUsualState(data); ok {
+		state.PartitionEpoch = cluster.PartitionEpoch(version)
+		return state, nil
+	}
 	var doc struct {
 		Leader          *int32             `json:"leader"`
 		LeaderEpoch     *int32             `json:"leader_epoch"`
@@ -400,6 +404,28 @@ func DecodePartitionState(tp cluster.TopicPartition, data []byte, version int32)
 		Eligible:        cluster.Eligible(doc.Eligible),
 		AheadOf:         doc.AheadOf,
 	}, nil
+}
+
+// decodeUsualState is for a new controller, which reads all states before its first election. It takes the numbers of
+// the document for those of the usual one, and accepts the state only if it is encoded as exactly these bytes.
+func decodeUsualState(data []byte) (state cluster.PartitionState, ok bool) {
+	const firstOfISR = 5
+	numbers := make([]int64, 0, 16)
+	for digits := range bytes.FieldsFuncSeq(data, func(r rune) bool { return r < '0' || r > '9' }) {
+		number, _ := strconv.ParseInt(string(digits), 10, 64)
+		numbers = append(numbers, number)
+	}
+	if len(numbers) <= firstOfISR {
+		return state, false
+	}
+	state = cluster.PartitionState{
+		ControllerEpoch: cluster.ControllerEpoch(numbers[0]), Leader: cluster.BrokerID(numbers[1]), LeaderEpoch: cluster.LeaderEpoch(numbers[3]),
+		AsOf: cluster.BrokerEpoch(numbers[4]), ISR: make([]cluster.BrokerID, len(numbers)-firstOfISR),
+	}
+	for i, id := range numbers[firstOfISR:] {
+		state.ISR[i] = cluster.BrokerID(id)
+	}
+	return state, bytes.Equal(EncodePartitionState(&state), data)
 }
 
 // --- /config/<type>/<entity>, /config/changes ---

@@ -152,6 +152,32 @@ func TestAssignment(t *testing.T) {
 
 // FuzzDecode tests all decoders. They must not panic. A document that they accept must stay the
 // same when it is written and read again.
+// A space in front keeps a document from decodeUsualState.
+func TestUsualStatesAreDecodedLikeOthers(t *testing.T) {
+	usual := cluster.PartitionState{Leader: 2, LeaderEpoch: 7, ISR: ids(2, 1001), ControllerEpoch: 3, AsOf: 1 << 40}
+	if _, ok := decodeUsualState(EncodePartitionState(&usual)); !ok {
+		t.Error("the usual state needs encoding/json")
+	}
+	for _, change := range []func(*cluster.PartitionState){
+		func(*cluster.PartitionState) {},
+		func(s *cluster.PartitionState) { s.Leader = cluster.NoBroker },
+		func(s *cluster.PartitionState) { s.AsOf = 0 },
+		func(s *cluster.PartitionState) { s.ISR = nil },
+		func(s *cluster.PartitionState) { s.Recovery = cluster.Recovering },
+		func(s *cluster.PartitionState) { s.AheadOf = ids(1001) },
+		func(s *cluster.PartitionState) { s.Eligible.Replicas = ids(3) },
+	} {
+		state := usual
+		change(&state)
+		data := EncodePartitionState(&state)
+		got, err := DecodePartitionState(cluster.TopicPartition{}, data, 4)
+		want, wantErr := DecodePartitionState(cluster.TopicPartition{}, append([]byte(" "), data...), 4)
+		if err != nil || wantErr != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s is %+v, %v; want %+v, %v", data, got, err, want, wantErr)
+		}
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	for _, seed := range []string{
 		`{"version":3,"topic_id":"pI6pNSVbQVSmVvX3AvxGGw","partitions":{"0":[4,2,1]},"adding_replicas":{"0":[4]},"removing_replicas":{}}`,
