@@ -28,7 +28,7 @@ type Config struct {
 
 	RecoveryThreads int   // num.recovery.threads.per.data.dir; default: one per processor
 	FlushBytes      int64 // appended bytes after which a log is flushed in the background; 64 MiB
-	OpenFilesMax    int   // files kept open; 1000
+	OpenFilesMax    int   // files kept open; see defaultOpenFilesMax
 
 	// SyncAfter is how long records wait for their fsync, if the disk has time; 0.7 s.
 	SyncAfter time.Duration
@@ -137,7 +137,6 @@ func DefaultLogConfig() LogConfig {
 }
 
 const (
-	defaultFlushBytes   = 64 << 20
-	defaultSyncAfter    = 700 * time.Millisecond // leaves the rest of a second for the fsync
-	defaultOpenFilesMax = 1000
+	defaultFlushBytes = 64 << 20
+	defaultSyncAfter  = 700 * time.Millisecond // leaves the rest of a second for the fsync
 )

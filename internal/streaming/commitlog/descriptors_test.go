@@ -24,7 +24,7 @@ func TestIdleFilesMakeRoomForConnections(t *testing.T) {
 	must.NoError(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &lowered))
 	defer func() { must.NoError(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before)) }()
 
-	cache, dir := newFileCache(vfs.OS(), defaultOpenFilesMax), t.TempDir()
+	cache, dir := newFileCache(vfs.OS(), defaultOpenFilesMax()), t.TempDir()
 	defer cache.closeIdle()
 	for base, last := cluster.Offset(0), (*os.File)(nil); last == nil || last.Fd() < 200; base++ { // above three quarters
 		f := &cachedFile{dir: dir, base: base, suffix: logSuffix}

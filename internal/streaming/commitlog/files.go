@@ -47,6 +47,9 @@ type cachedFile struct {
 // of segments must read the list again.
 var errSegmentDeleted = fmt.Errorf("commitlog: segment was deleted: %w", fs.ErrNotExist)
 
+// defaultOpenFilesMax is half of the process's descriptors, within bounds. Opening a file costs more than a small append.
+func defaultOpenFilesMax() int { return int(min(max(descriptors.Limit()/2, 1000), 50_000)) }
+
 func newFileCache(fsys vfs.FS, max int) *fileCache {
 	cache := &fileCache{fs: fsys, max: max}
 	cache.mu.idle.prev, cache.mu.idle.next = &cache.mu.idle, &cache.mu.idle

@@ -118,7 +118,7 @@ func setDefaults(config *Config) {
 	config.RecoveryThreads = cmp.Or(config.RecoveryThreads, runtime.GOMAXPROCS(0))
 	config.FlushBytes = cmp.Or(config.FlushBytes, defaultFlushBytes)
 	config.SyncAfter = cmp.Or(config.SyncAfter, defaultSyncAfter)
-	config.OpenFilesMax = cmp.Or(config.OpenFilesMax, defaultOpenFilesMax)
+	config.OpenFilesMax = cmp.Or(config.OpenFilesMax, defaultOpenFilesMax())
 }
 
 func (m *Manager) nowMs() int64 { return m.config.Now().UnixMilli() }
