@@ -54,7 +54,7 @@ func TestProduceTakesKeyHeadersAndPartition(t *testing.T) {
 	s.topic("a", 0, []int32{1}, []int32{1})
 	for _, c := range [][3]string{
 		{`{"id":42}`, "a --record-key 42 -H x=1,2 -H y==  -p 1", `^$`},
-		{"\n" + `{"value":"v","partition":0}` + "\n \r\n", "a --json -o json -p 1", `"records": 1,`},
+		{"\ufeff\n" + `{"value":"v","partition":0}` + "\n \r\n", "a --json -o json -p 1", `"records": 1,`},
 		{"\n\n{", "a --json", "line 3"},
 		{"left42right", "a --key 42 -p 1", "WARN.*--record-key"},
 		{"k:v", "a --key : -p 1", `^$`},

@@ -268,6 +268,9 @@ func NewLineReader(topic string, format map[string]string) (*LineReader, error) 
 
 // record returns the record of the next line, or nil for a blank line between objects of JSON.
 func (r *LineReader) record(line string) (record *kgo.Record, err error) {
+	if r.AsJSON {
+		line = strings.TrimPrefix(line, "\ufeff") // Windows' editors begin a file with a byte order mark
+	}
 	switch r.lines++; {
 	case !r.AsJSON:
 		if record, err = r.split(line); err != nil {
