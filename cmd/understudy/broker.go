@@ -32,7 +32,7 @@ func brokerCommand() *cobra.Command {
 }
 
 func runBroker(ctx context.Context, options configured) error {
-	stop := signals()
+	stop := prepareToServe()
 	logger, err := options.logger()
 	if err != nil {
 		return err

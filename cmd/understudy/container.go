@@ -47,7 +47,7 @@ see docs/containers.md.`,
 }
 
 func runContainer(ctx context.Context, role string, log logging) error {
-	stop := signals()
+	stop := prepareToServe()
 	logger, err := log.logger()
 	if err != nil {
 		return err

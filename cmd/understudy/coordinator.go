@@ -33,7 +33,7 @@ func coordinatorCommand() *cobra.Command {
 }
 
 func runCoordinator(ctx context.Context, options configured) error {
-	stop := signals()
+	stop := prepareToServe()
 	logger, err := options.logger()
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"understudy/internal/platform/processor"
 	"understudy/internal/tools/cli/tools"
 )
 
@@ -67,9 +68,10 @@ type service interface {
 	Stop(ctx context.Context) error
 }
 
-// signals returns a channel that receives the first signal to stop. A second one ends the
+// prepareToServe returns a channel that receives the first signal to stop. A second one ends the
 // program immediately. Call it before anything is started, so that no signal is missed.
-func signals() <-chan os.Signal {
+func prepareToServe() <-chan os.Signal {
+	processor.RelaxTimers() // now, because it waits for every thread
 	raw := make(chan os.Signal, 2)
 	signal.Notify(raw, tools.StopSignals()...)
 	first := make(chan os.Signal, 1)

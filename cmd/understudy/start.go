@@ -76,7 +76,7 @@ func properties(overrides []string) (map[string]string, error) {
 }
 
 func runStart(ctx context.Context, options understudy.Config, log logging, page bool, follow string) error {
-	stop := signals()
+	stop := prepareToServe()
 	logger, err := log.logger()
 	if err != nil {
 		return err
