@@ -62,9 +62,11 @@ func costBy(used clock, something func() error) (cpu, wall time.Duration, err er
 
 func clockOf(f *fleet.Fleet) clock { return func() (time.Duration, error) { return fleetTime(f) } }
 
-func fleetTime(f *fleet.Fleet) (time.Duration, error) {
+func fleetTime(f *fleet.Fleet) (time.Duration, error) { return timeOfAll(processesOf(f)) }
+
+func timeOfAll(pids []int) (time.Duration, error) {
 	var total time.Duration
-	for _, pid := range processesOf(f) {
+	for _, pid := range pids {
 		used, err := processorTime(pid)
 		if err != nil {
 			return 0, err

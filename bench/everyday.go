@@ -88,62 +88,86 @@ func (o *everydayOptions) records(ctx context.Context, r *run) error {
 
 // pacedRow is a topic with a producer and a consumer. Its figures have a value for each turn.
 type pacedRow struct {
-	*topicStream
+	name     string
+	pids     []int
+	producer *kgo.Client
+	consume  func(context.Context) (stop func() (read int64), _ error)
+
 	cpu, switches, medians, p99s []float64
 }
 
+const pacedRecordBytes = 100
+
 func (o *everydayOptions) recordsTable(ctx context.Context, r *run, fleets []*fleet.Fleet, partitions int) error {
+	// Each partition gets its first record, and a JVM compiles this path.
+	warmUp := func(row pacedRow) error { return row.turn(ctx, max(partitions, 2000), 1500*time.Millisecond) }
 	var rows []*pacedRow
-	for _, f := range fleets {
-		shape := &streamRow{options: &diskLoad, size: 100, replicas: flushReplicas, partitions: partitions}
-		row := &pacedRow{topicStream: &topicStream{streamRow: shape, fleet: f, topic: fmt.Sprint("everyday-", partitions)}}
-		if err := row.createTopic(ctx); err != nil {
+	for i, f := range fleets {
+		shape := &streamRow{options: &diskLoad, replicas: flushReplicas, partitions: partitions}
+		s := &topicStream{streamRow: shape, fleet: f, topic: fmt.Sprint("everyday-", partitions)}
+		if err := s.createTopic(ctx); err != nil {
 			return err
 		}
-		defer row.admin.Close()
-		// Each partition gets its first record, and a JVM compiles this path.
-		if err := warm(f, func() error { return row.turn(ctx, max(partitions, 2000), 1500*time.Millisecond) }); err != nil {
+		defer s.admin.Close()
+		row := &pacedRow{name: r.nameOf(r.programs[i]), pids: processesOf(f), producer: s.admin, consume: s.follow}
+		if err := warm(f, func() error { return warmUp(*row) }); err != nil {
 			return err
 		}
-		rows = append(rows, &pacedRow{topicStream: row.topicStream})
+		rows = append(rows, row)
+	}
+	floor, err := startRelays(ctx, r, partitions, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	defer floor.close()
+	if err == nil {
+		rows, err = append(rows, floor.row()), warmUp(*floor.row())
 	}
 	for _, row := range slices.Repeat(rows, o.repeat) {
-		if err := row.turn(ctx, o.pace, o.during); err != nil {
-			return err
+		if err == nil {
+			err = row.turn(ctx, o.pace, o.during)
 		}
 	}
-	fmt.Printf("\n%d partitions, 3 replicas, acks=all, %d records of 100 bytes per second, a consumer; median of %d turns\n", partitions, o.pace, o.repeat)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("\n%d partitions, 3 replicas, acks=all, %d records of %d bytes per second, a consumer; median of %d turns\n", partitions, o.pace, pacedRecordBytes, o.repeat)
 	fmt.Printf("%-32s %20s %20s %10s %10s\n", "", "CPU ms per record", "wake-ups per record", "median ms", "p99 ms")
-	for i, row := range rows {
-		fmt.Printf("%-32s %20.3f %20.1f %10.2f %10.2f\n", r.nameOf(r.programs[i]), middle(row.cpu), middle(row.switches), middle(row.medians), middle(row.p99s))
+	for _, row := range rows {
+		fmt.Printf("%-32s %20.3f %20.1f %10.2f %10.2f\n", row.name, middle(row.cpu), middle(row.switches), middle(row.medians), middle(row.p99s))
 	}
 	return nil
 }
 
-func (p *pacedRow) turn(ctx context.Context, pace int, during time.Duration) error {
-	consumer, err := kgo.NewClient(kgo.SeedBrokers(p.fleet.Bootstrap()...), kgo.ConsumeTopics(p.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+// follow reads the new records of the topic.
+func (s *topicStream) follow(ctx context.Context) (stop func() (read int64), _ error) {
+	consumer, err := kgo.NewClient(kgo.SeedBrokers(s.fleet.Bootstrap()...), kgo.ConsumeTopics(s.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	read := make(chan int, 1)
+	read := make(chan int64, 1)
 	go func() {
-		count := 0
+		var count int64
 		for fetches := consumer.PollFetches(ctx); !fetches.IsClientClosed() && ctx.Err() == nil; fetches = consumer.PollFetches(ctx) {
-			count += fetches.NumRecords()
+			count += int64(fetches.NumRecords())
 		}
 		read <- count
 	}()
-	send := sendingBy(ctx, p.admin, p.size)
+	return func() int64 { consumer.Close(); return <-read }, nil
+}
+
+func (p *pacedRow) turn(ctx context.Context, pace int, during time.Duration) error {
+	stopConsumer, err := p.consume(ctx)
+	if err != nil {
+		return err
+	}
+	send := sendingBy(ctx, p.producer, pacedRecordBytes)
 	_, leadErr := paced(send, pace, lasting(time.Second)) // the fsyncs of the last turn end, and those of this one begin
 	var took []time.Duration
-	before := wakeUpsOf(p.fleet)
-	cpu, _, err := costOf(p.fleet, func() (err error) {
+	before := wakeUpsOf(p.pids)
+	cpu, _, err := costBy(func() (time.Duration, error) { return timeOfAll(p.pids) }, func() (err error) {
 		took, err = paced(send, pace, lasting(during))
 		return err
 	})
-	switches := wakeUpsOf(p.fleet) - before
-	consumer.Close()
-	if <-read == 0 {
+	switches := wakeUpsOf(p.pids) - before
+	if stopConsumer() == 0 {
 		err = errors.Join(err, errors.New("the consumer has read nothing"))
 	}
 	q, records := summarise(took), float64(len(took))
@@ -153,8 +177,8 @@ func (p *pacedRow) turn(ctx context.Context, pace int, during time.Duration) err
 }
 
 // wakeUpsOf counts how often the servers' threads have waited.
-func wakeUpsOf(f *fleet.Fleet) (total int) {
-	for _, pid := range processesOf(f) {
+func wakeUpsOf(pids []int) (total int) {
+	for _, pid := range pids {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
 		for _, thread := range threads {
 			text, _ := os.ReadFile(thread) // it may have ended
@@ -167,7 +191,7 @@ func wakeUpsOf(f *fleet.Fleet) (total int) {
 	return total
 }
 
-// leader is a row of the command failover for each program.
+// leader is a row of the command failover for each program, and for the floor.
 func (o *everydayOptions) leader(ctx context.Context, r *run) error {
 	kill := faults[slices.IndexFunc(faults, func(f fault) bool { return f.name == "leader" })]
 	fmt.Println()
@@ -182,6 +206,16 @@ func (o *everydayOptions) leader(ctx context.Context, r *run) error {
 			return err
 		}
 	}
+	var gaps []time.Duration
+	for range o.count {
+		outcome, err := killRelay(ctx, r)
+		if err != nil {
+			return err
+		}
+		gaps = append(gaps, outcome.Gap)
+	}
+	gap := summarise(gaps)
+	fmt.Printf("  %-60s %8s %8s %8s %8s\n", relayTitle, ms(gap.minimum), ms(gap.median), ms(gap.p99), ms(gap.maximum))
 	return nil
 }
 

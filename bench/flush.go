@@ -152,7 +152,7 @@ func (o *flushOptions) table(ctx context.Context, dir string, clusters []flushCl
 			return err
 		}
 		if kind.rounds {
-			stop := f.syncInRounds()
+			stop := f.syncInRounds(floorTogether)
 			defer func() { err = errors.Join(err, stop()) }()
 		}
 		rows = append(rows, f.row(kind.name, folder, o))

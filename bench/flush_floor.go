@@ -30,6 +30,7 @@ type fileFloor struct {
 type floorFile struct {
 	vfs.File
 	dirty atomic.Bool
+	size  atomic.Int64 // kept by a relay
 }
 
 // open gives each file a folder, as a log has.
@@ -65,12 +66,12 @@ func (f *fileFloor) store(data []byte) error {
 }
 
 // syncInRounds fsyncs the files that have changed, in the background.
-func (f *fileFloor) syncInRounds() (stop func() error) {
+func (f *fileFloor) syncInRounds(together int) (stop func() error) {
 	var stopped atomic.Bool
 	result := make(chan error)
 	go func() {
 		var group errgroup.Group
-		group.SetLimit(floorTogether)
+		group.SetLimit(together)
 		for rounds := time.Tick(floorRound); !stopped.Load(); <-rounds {
 			for i := range f.files {
 				if f.files[i].dirty.Swap(false) {

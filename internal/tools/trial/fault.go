@@ -58,10 +58,11 @@ func Pause(nodes ...*fleet.Node) Fault {
 
 // Strike applies a fault and waits until each of the partitions acknowledges again.
 func (l *Load) Strike(ctx context.Context, name string, partitions []int32, fault Fault) (Outcome, error) {
-	return strike(ctx, l.gaps, name, partitions, fault)
+	return Strike(ctx, l.gaps, name, partitions, fault)
 }
 
-func strike(ctx context.Context, gaps []Gap, name string, partitions []int32, fault Fault) (Outcome, error) {
+// Strike is Load.Strike for any producer that reports to gaps, which has an element for each partition.
+func Strike(ctx context.Context, gaps []Gap, name string, partitions []int32, fault Fault) (Outcome, error) {
 	outcome := Outcome{Fault: name, Partitions: partitions}
 	// A gap lies between two acknowledgements, so there must be one before the fault.
 	if err := awaitAcknowledgements(ctx, gaps, partitions, time.Now()); err != nil {

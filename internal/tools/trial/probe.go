@@ -179,7 +179,7 @@ func awaitLedBy(ctx context.Context, admin *kadm.Client, topic string, broker in
 // Strike applies a fault and returns the longest time without an acknowledgement of any of
 // the partitions.
 func (p *Probe) Strike(ctx context.Context, name string, partitions []int32, fault Fault) (Outcome, error) {
-	return strike(ctx, p.gaps, name, partitions, fault)
+	return Strike(ctx, p.gaps, name, partitions, fault)
 }
 
 // Gap returns the times without an acknowledgement of a partition.
