@@ -16,7 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/standby/plan"
+	"understudy/internal/tools/admin"
 )
 
 // TestOldDataOpens opens the directories that earlier commits have written: a topic of three records, a
@@ -97,6 +100,37 @@ func TestOldLaggingFollowerOpens(t *testing.T) {
 	}
 }
 
+// TestOldStandbyOpens starts a standby with three records whose source is gone, before and after its failover.
+func TestOldStandbyOpens(t *testing.T) {
+	longtest.Slow(t)
+	for folder, role := range map[string]plan.Role{"following": plan.Following, "failed-over": plan.Active} {
+		dir := t.TempDir()
+		unpack(t, "6b634883", folder, dir)
+		servers := start(t, Config{Data: dir, Properties: map[string]string{"log.retention.ms": "-1"}})
+		user := client(t, kgo.SeedBrokers(servers.Kafka()...), kgo.ConsumeTopics("old"), kgo.RequestTimeoutOverhead(admin.OrderTimeout))
+		order := func(action plan.Action) *plan.Answer {
+			for {
+				answer, err := admin.OrderAt(t.Context(), &admin.Client{Client: kadm.NewClient(user), Requests: user}, 1, &plan.Order{Action: action})
+				if must.NoError(t, err); answer.Waiting == "" {
+					return answer
+				}
+			}
+		}
+		if got := order(plan.ShowStatus); got.State.Role != role || role == plan.Following && got.Status.Topics[0].CompleteMs == 0 {
+			t.Errorf("%s: %+v, %+v", folder, got.State, got.Status)
+		}
+		order(plan.Failover)
+		must.NoError(t, user.ProduceSync(t.Context(), &kgo.Record{Topic: "old"}).FirstErr())
+		var offsets []int64
+		for len(offsets) < 4 {
+			user.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { offsets = append(offsets, r.Offset) })
+		}
+		if !slices.Equal(offsets, []int64{0, 1, 2, 2_000_000_000}) {
+			t.Errorf("%s: the offsets are %v", folder, offsets)
+		}
+	}
+}
+
 // TestOldDeletedEpochsOpen creates a topic again that was deleted in leader epoch 6483.
 func TestOldDeletedEpochsOpen(t *testing.T) {
 	dir := t.TempDir()
@@ -138,9 +172,9 @@ func TestOldMovesEnd(t *testing.T) {
 	unpack(t, "8e167d37", "start", dir)
 	t.Chdir(dir)
 	cluster := start(t, Config{Data: "data", Properties: map[string]string{"log.dirs": "a,b", "log.retention.ms": "-1"}})
-	admin := kadm.NewClient(client(t, kgo.SeedBrokers(cluster.Kafka()...)))
+	operator := kadm.NewClient(client(t, kgo.SeedBrokers(cluster.Kafka()...)))
 	limit := []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "replica.alter.log.dirs.io.max.bytes.per.second"}}
-	if answers, err := admin.AlterBrokerConfigs(t.Context(), limit, 1); err != nil || answers[0].Err != nil {
+	if answers, err := operator.AlterBrokerConfigs(t.Context(), limit, 1); err != nil || answers[0].Err != nil {
 		t.Fatal(answers, err)
 	}
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) { // no event announces the end of a move
