@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 )
@@ -105,6 +106,18 @@ func TestAFetchByNameHasNoTagOfALaterVersion(t *testing.T) {
 		if err := got.ReadFrom(sent.AppendTo(nil)); err != nil || [2]int64{int64(got.ReplicaState.ID), got.ReplicaState.Epoch} != want {
 			t.Errorf("version %d has %+v: %v", got.Version, got.ReplicaState, err)
 		}
+	}
+}
+
+func TestANewReaderOfAKnownPartitionGetsAFullFetch(t *testing.T) {
+	f := &fetcher{Config: testConfig, wake: queue.NewSignal(), parts: map[cluster.TopicPartition]*fetchState{}}
+	order := Order{TP: cluster.TopicPartition{Topic: "idle"}}
+	f.add(order, Position{})
+	f.buildLocked()
+	f.sessionEpoch = 1
+	f.add(order, Position{})
+	if epoch := f.buildLocked().SessionEpoch; epoch != 0 {
+		t.Errorf("the request continues the session, in epoch %d", epoch)
 	}
 }
 

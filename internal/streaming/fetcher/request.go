@@ -19,11 +19,12 @@ func (f *fetcher) buildLocked() *kmsg.FetchRequest {
 		version = fetchVersionWithoutID
 	}
 	// The session of a leader before Kafka 3.1 knows topics by name. It cannot exchange one for its successor.
-	succeeded := slices.ContainsFunc(f.forgotten, func(old *fetchState) bool {
+	// And no session answers for an idle partition that it has already, although a new reader may wait for that.
+	renew := slices.ContainsFunc(f.forgotten, func(old *fetchState) bool {
 		again := f.parts[old.TP]
-		return again != nil && again.TopicID != old.TopicID
+		return again != nil && (again.TopicID != old.TopicID || again.replica == nil)
 	})
-	if version != f.version || succeeded {
+	if version != f.version || renew {
 		f.version, f.sessionEpoch = version, 0
 	}
 	request.SetVersion(version)
