@@ -203,7 +203,7 @@ func (r *review) checkSettings(ctx context.Context) {
 		format string
 	}{
 		{unknown, "These settings do not exist here, and are left out: %s."},
-		{tiered, "These topics are tiered at the source: %s. All their records stay on the standby's disks until you set remote.storage.enable here."},
+		{tiered, "These topics are tiered at the source: %s. Unless they have remote.storage.enable here, all their records stay on the disks."},
 		{short, "These compacted topics have a delete.retention.ms below an hour: %s. If they lag for that long, also in the first copy, they need a new one."},
 		{otherID, `These topics have another id at the source: %s. franz-go's clients stop at that in a switch; "understudy standby recopy" corrects it.`},
 	} {

@@ -220,7 +220,8 @@ func (c *copier) verify(ctx context.Context, tp cluster.TopicPartition, from clu
 	r, end, until := &replica{copier: c, log: log, tp: tp}, log.HighWatermark(), c.runner.Now().Add(workTime)
 	v := &plan.Verified{Next: from}
 	for v.Difference == "" && c.runner.Now().Before(until) {
-		if v.Next = max(v.Next, log.LocalStartOffset()); v.Next >= end {
+		start, local := max(v.Next, log.StartOffset()), log.LocalStartOffset()
+		if v.Next, v.Tiered = max(start, local), v.Tiered+int64(max(local-start, 0)); v.Next >= end {
 			v.Done = true
 			break
 		}

@@ -103,7 +103,7 @@ func (m *manager) mirror(ctx context.Context, state *stored, view *source.View, 
 	m.setProblems(ofTopics, m.mirrorTopics(ctx, &state.State, view))
 	if began := m.runner.Now(); all {
 		m.setProblems(ofSettings, m.mirrorSettings(ctx, view))
-		m.setProblems(ofRights, m.mirrorRights(ctx, view))
+		m.setProblems(ofRights, append(m.mirrorRights(ctx, view), m.checkFence(ctx, view)...))
 		m.settingsAt = began.Add(max(settingsPeriod, 4*restFactor*m.runner.Now().Sub(began)))
 	}
 	m.mu.Lock()
@@ -112,6 +112,15 @@ func (m *manager) mirror(ctx context.Context, state *stored, view *source.View, 
 		m.settingsAt = m.runner.Now().Add(settingsPeriod / 5)
 	}
 	return slices.Concat(m.problems[:]...)
+}
+
+// checkFence finds a source that has been replaced. It still answers, and the lag stays small.
+func (m *manager) checkFence(ctx context.Context, view *source.View) []string {
+	answer, err := m.source.Order(ctx, view.Broker, &plan.Order{Action: plan.ShowState})
+	if err != nil || answer.State.Role != plan.Fenced || answer.State.FencedBy == m.ClusterID {
+		return nil
+	}
+	return []string{fmt.Sprintf("The source is fenced by the cluster %s, whose new records do not come here. Give that one a new standby.", answer.State.FencedBy)}
 }
 
 // problemsMax bounds those of one area.

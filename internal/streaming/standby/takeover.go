@@ -203,6 +203,9 @@ func (m *manager) showLoss(ctx context.Context, state *stored) (*plan.Status, *p
 	if err != nil || state.Role == plan.Sealing {
 		return status, state.Loss, err
 	}
+	if why := m.survey(ctx, state, nil).Leaderless(); why != "" {
+		return nil, nil, waiting(why)
+	}
 	loss := *cmp.Or(state.Loss, &plan.Loss{CompleteMs: status.CompleteMs})
 	return status, &loss, m.listTorn(ctx, &loss)
 }

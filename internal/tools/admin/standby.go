@@ -47,6 +47,19 @@ func OrderAt(ctx context.Context, client *Client, broker int32, order *plan.Orde
 	return unanswered(fmt.Errorf("broker %d: %w", broker, err))
 }
 
+// Role returns plan.Active unless a broker tells another one.
+func Role(ctx context.Context, client *Client) plan.Role {
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
+	defer cancel()
+	answer, _ := askAny(ctx, func(ctx context.Context) (*plan.Answer, error) {
+		return standby.Order(ctx, client.Requests.Request, &plan.Order{Action: plan.ShowRole})
+	})
+	if answer == nil {
+		return plan.Active
+	}
+	return answer.State.Role
+}
+
 // readStandby leaves Standby nil unless the controller's broker tells of a role other than active.
 func (s *ClusterState) readStandby(ctx context.Context, client *Client) {
 	if !s.Runs(s.Controller) || s.Unanswered[s.Controller] != nil {

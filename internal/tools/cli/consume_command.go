@@ -120,6 +120,9 @@ const joinWait = time.Minute
 // run reads a topic.
 func (r *reading) run(ctx context.Context, s *session, topic string) (err error) {
 	printer, err := r.printer(s)
+	if err == nil && r.group != "" {
+		err = s.checkActive(ctx)
+	}
 	if err != nil {
 		return err
 	}

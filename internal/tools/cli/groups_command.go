@@ -27,7 +27,7 @@ func groupCommand() *cobra.Command {
 	complete := t.complete(groupNames)
 	list := &cobra.Command{
 		Use: "list", Short: "List the groups", Args: cobra.NoArgs,
-		RunE: t.do(func(ctx context.Context, s *session, _ []string) error {
+		RunE: t.onActive(func(ctx context.Context, s *session, _ []string) error {
 			before := admin.CheckCoordinators(ctx, s.Client) // one may return between the listing and the check after it
 			groups, err := admin.ListGroups(ctx, s.Client)
 			if err != nil && len(groups) == 0 {
@@ -43,14 +43,14 @@ func groupCommand() *cobra.Command {
 	}
 	show := &cobra.Command{
 		Use: "show GROUP", Short: "Show how far a group has read, and who reads", Args: cobra.ExactArgs(1), ValidArgsFunction: complete,
-		RunE: t.do(func(ctx context.Context, s *session, args []string) error { return showGroup(ctx, s, args[0]) }),
+		RunE: t.onActive(func(ctx context.Context, s *session, args []string) error { return showGroup(ctx, s, args[0]) }),
 	}
 	var topics []string
 	var to string
 	var dry bool
 	reset := &cobra.Command{
 		Use: "reset GROUP --to POSITION", Short: "Change where a group continues", Args: cobra.ExactArgs(1), ValidArgsFunction: complete,
-		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
+		RunE: t.onActive(func(ctx context.Context, s *session, args []string) error {
 			return resetGroup(ctx, s, args[0], topics, to, dry)
 		}),
 	}
@@ -60,7 +60,7 @@ func groupCommand() *cobra.Command {
 	reset.Flags().BoolVar(&dry, "dry-run", false, "only show the new offsets")
 	remove := &cobra.Command{
 		Use: "delete GROUP…", Short: "Delete groups without members, with their offsets", Args: cobra.MinimumNArgs(1), ValidArgsFunction: complete,
-		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
+		RunE: t.onActive(func(ctx context.Context, s *session, args []string) error {
 			return deleteGroups(ctx, s, distinct(args), dry)
 		}),
 	}

@@ -49,6 +49,9 @@ func produceCommand() *cobra.Command {
 			return t.with(cmd, options, func(ctx context.Context, s *session) error {
 				ctx, stop := tools.UntilStopped(ctx)
 				defer stop()
+				if err := s.checkActive(ctx); err != nil {
+					return err
+				}
 				if topic, err := admin.FindTopic(ctx, s.Client, args[0]); errors.Is(err, kerr.UnknownTopicOrPartition) {
 					fmt.Fprintf(s.err, "WARN: there is no topic %s yet: the first record creates it, if the brokers allow that\n", args[0])
 				} else if err == nil && named != nil && int(*named) >= len(topic.Partitions) {

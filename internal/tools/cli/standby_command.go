@@ -130,6 +130,13 @@ func (s *standby) showReview(r *plan.Review) {
 		s.say("The source is the cluster %s, with %d broker%s, %d topic%s and %d partition%s.", tools.Printable(r.SourceID),
 			r.Brokers, admin.Plural(r.Brokers), r.Topics, admin.Plural(r.Topics), r.Partitions, admin.Plural(r.Partitions))
 	}
+	switch {
+	case r.SelfFence || len(r.Refusals) > 0:
+	case len(r.Clients) == 0:
+		s.say("The source has no listener only for clients. A switch needs a fence that tells them from brokers and the standby, and --clients.")
+	default:
+		s.say("A switch tests its fence at %s. No application may use the listeners of the source's brokers or of the standby.", tools.Printable(admin.Some(r.Clients)))
+	}
 	s.sayEach("Prevents following: ", r.Refusals)
 	s.sayEach("Prevents a switch: ", r.Obstacles)
 	s.sayEach("Warning: ", r.Warnings)
@@ -173,7 +180,7 @@ func (s *standby) follow(ctx context.Context, order *plan.Order) error {
 	}
 	s.showReview(answer.Review)
 	if len(answer.Review.Refusals) > 0 {
-		return errors.Join(errCannotFollow, s.done(answer.Review, "Nothing was changed."))
+		return errors.Join(fmt.Errorf("%w: %s", errCannotFollow, tools.Printable(answer.Review.Refusals[0])), s.done(answer.Review, "Nothing was changed."))
 	}
 	return s.done(answer.Review, `This cluster follows it, %s. "understudy standby status" shows how far it is.`, admin.RateText(answer.State.Rate))
 }
@@ -274,6 +281,24 @@ has not opened.`,
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	return cmd
+}
+
+// checkActive refuses what would wait for ever, or find nothing, in a standby or a fenced cluster.
+func (s *session) checkActive(ctx context.Context) error {
+	if role := admin.Role(ctx, s.Client); role != plan.Active {
+		return fmt.Errorf(`this cluster has the role %q, so it takes no writes, and serves no groups; see "understudy standby status"`, role)
+	}
+	return nil
+}
+
+// onActive is do for the commands that need checkActive.
+func (t *target) onActive(work func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {
+	return t.do(func(ctx context.Context, s *session, args []string) error {
+		if err := s.checkActive(ctx); err != nil {
+			return err
+		}
+		return work(ctx, s, args)
+	})
 }
 
 // confirm returns nil if the user has given --yes, or types that word.

@@ -104,6 +104,7 @@ func chooseTopics(status *plan.Status, names []string, fits func(*plan.TopicStat
 type verification struct {
 	Topic       string   `json:"topic"`
 	Records     int64    `json:"records"` // that both sides have
+	Tiered      int64    `json:"tiered"`  // offsets that were not compared
 	Differences []string `json:"differences"`
 }
 
@@ -128,6 +129,9 @@ func (s *standby) verify(ctx context.Context, names []string) error {
 			return aboutTopic(t.Name, err)
 		}
 		s.say("%s: %d records agree.", t.Name, result.Records)
+		if result.Tiered > 0 {
+			s.say("Not compared: %d offsets of %s that the standby has only in tiered storage.", result.Tiered, t.Name)
+		}
 		s.sayEach("Difference: ", result.Differences)
 		results, records, differing = append(results, result), records+result.Records, differing+len(result.Differences)
 	}
@@ -152,8 +156,12 @@ func (s *standby) verifyTopic(ctx context.Context, t *plan.TopicStatus) (verific
 	reading.Wait()
 	result := verification{Topic: t.Name, Differences: []string{}}
 	for i, part := range parts {
-		if result.Records += part.Records; part.Difference != "" {
-			result.Differences = append(result.Differences, fmt.Sprintf("%s-%d: %s", t.Name, i, part.Difference))
+		result.Records, result.Tiered = result.Records+part.Records, result.Tiered+part.Tiered
+		name := fmt.Sprintf("%s-%d: ", t.Name, i)
+		if part.Difference != "" {
+			result.Differences = append(result.Differences, name+part.Difference)
+		} else if at := slices.IndexFunc(t.Stopped, func(stop string) bool { return strings.HasPrefix(stop, name) }); at >= 0 {
+			result.Differences = append(result.Differences, t.Stopped[at]) // a missed tombstone looks like compaction
 		}
 	}
 	return result, errors.Join(errs...)
@@ -173,7 +181,8 @@ func (s *standby) verifyPartition(ctx context.Context, tp cluster.TopicPartition
 			}
 			answer, err := admin.OrderAt(ctx, s.Client, leader, &plan.Order{Action: plan.Verify, Partition: tp, From: all.Next})
 			if part := answer.Verified; part != nil {
-				all = plan.Verified{Next: part.Next, Done: part.Done, Records: all.Records + part.Records, Difference: part.Difference}
+				part.Records, part.Tiered = all.Records+part.Records, all.Tiered+part.Tiered
+				all = *part
 			}
 			return answer, err
 		})

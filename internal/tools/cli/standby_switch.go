@@ -35,6 +35,9 @@ within --timeout, or you interrupt, the fence is lifted. If this command is kill
 			if w.standby = s; cancel {
 				return w.cancel(ctx)
 			}
+			if (w.fence == "") != (w.undo == "") {
+				return errors.New("give both --fence and --undo")
+			}
 			return w.run(ctx)
 		}),
 	}
@@ -42,9 +45,8 @@ within --timeout, or you interrupt, the fence is lifted. If this command is kill
 	cmd.Flags().StringVar(&w.undo, "undo", "", "the command that lifts that fence")
 	cmd.Flags().StringVar(&w.redirect, "redirect", "", "the command that leads clients to the standby, once it is open")
 	cmd.Flags().StringSliceVar(&w.clients, "clients", nil,
-		`the addresses that must not answer after the fence, or "none"; by default the source's other advertised listeners`)
-	cmd.Flags().BoolVar(&cancel, "cancel", false, "end a switch that was killed, and lift its fence")
-	cmd.MarkFlagsRequiredTogether("fence", "undo")
+		`the addresses that must not answer after the fence, or "none"; by default those of the source's listeners that neither its brokers nor the standby use`)
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "end a switch that was killed, and run --undo")
 	return cmd
 }
 
@@ -72,12 +74,12 @@ func (w *switching) run(ctx context.Context) error {
 		answer, err = w.order(ctx, &plan.Order{Action: plan.Begin, SelfFence: selfFence})
 	}
 	if err != nil && resumed {
-		return fmt.Errorf("%w; an earlier switch may have left the source fenced, and --cancel lifts that", err)
+		return fmt.Errorf("%w; an earlier switch may have left the source fenced, and --cancel with --undo lifts that", err)
 	} else if err != nil {
 		return err
 	}
 	began, advance := time.Now(), &plan.Order{Action: plan.Advance, Switch: answer.State.Switch}
-	if err = w.closeSource(ctx, selfFence); err == nil {
+	if err = w.closeSource(ctx); err == nil {
 		began = time.Now()
 		answer, err = w.order(ctx, advance)
 	}
@@ -102,6 +104,7 @@ func (w *switching) prepare(ctx context.Context, resumed bool) (bool, error) {
 	case len(review.Refusals)+len(review.Obstacles) > 0:
 		return false, fmt.Errorf("the switch is refused: %s", tools.Printable(slices.Concat(review.Refusals, review.Obstacles)[0]))
 	case review.SelfFence:
+		w.clients = nil
 		return true, nil
 	case w.fence == "":
 		return false, errors.New("the source cannot fence itself: give --fence and --undo")
@@ -114,23 +117,29 @@ func (w *switching) prepare(ctx context.Context, resumed bool) (bool, error) {
 	if len(w.clients) == 0 {
 		return false, errors.New(`the source has no listener only for clients, so the fence cannot be tested: give their addresses with --clients, or "none"`)
 	}
-	open := admin.Answering(ctx, w.clients)
+	open := admin.DialLines(w.clients).Answering()
 	if silent := slices.DeleteFunc(slices.Clone(w.clients), func(a string) bool { return slices.Contains(open, a) }); len(silent) > 0 && !resumed {
 		w.note("WARN: the fence cannot be tested at %s, which does not answer this machine even now", admin.Some(silent))
 	}
 	return false, nil
 }
 
-func (w *switching) closeSource(ctx context.Context, selfFence bool) error {
-	if err := w.execute(ctx, "--fence", w.fence); err != nil || selfFence {
+func (w *switching) closeSource(ctx context.Context) error {
+	earlier := admin.DialLines(w.clients)
+	defer earlier.Close()
+	if err := w.execute(ctx, "--fence", w.fence); err != nil {
 		return err
 	}
-	return w.poll(ctx, 0, func() string {
-		if open := admin.Answering(ctx, w.clients); len(open) > 0 {
+	err := w.poll(ctx, 0, func() string {
+		if open := admin.DialLines(w.clients).Answering(); len(open) > 0 {
 			return "the fence has left open " + tools.Printable(admin.Some(open))
 		}
 		return ""
 	})
+	if open := earlier.Answering(); err == nil && len(open) > 0 {
+		return fmt.Errorf("the fence stops only new connections, and earlier ones to %s still work", tools.Printable(admin.Some(open)))
+	}
+	return err
 }
 
 // giveUp lifts the fence only with the proof that this attempt will never open the standby, and that no later one has begun.

@@ -3,7 +3,9 @@ package cli
 import (
 	"context"
 	"fmt"
+	"io"
 	"maps"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,6 +17,7 @@ import (
 
 	"understudy"
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 )
 
@@ -119,7 +122,10 @@ func TestStandbyFollowsRecordsTopicsAndSettings(t *testing.T) {
 	standby.expect("config show topic/early", "retention.ms dynamic topic 123456789")
 	standby.expect("doctor", "This cluster follows .* It lags by .* ok$")
 	standby.expectNoWrites("early")
-	standby.expect("topic create own", "error: .*standby")
+	for _, line := range []string{"topic create own", "config set topic/early retention.ms=999999999", "group list", "produce early"} {
+		standby.expect(line, "error: .*understudy standby status")
+	}
+	standby.expect("config set topic/early min.insync.replicas=1", " ok$")
 
 	source.topic("late", 5, []int32{1})
 	_, err := source.client.UpdatePartitions(t.Context(), 3, "early")
@@ -139,7 +145,7 @@ func TestStandbyFollowsRecordsTopicsAndSettings(t *testing.T) {
 	standby.await("standby check", "Nothing prevents a switch")
 	standby.expect("standby verify", "early: 62 records agree. late: 5 records agree. No differences in 67 records")
 	standby.await("config show topic/early", "max.message.bytes dynamic topic 5000")
-	standby.expect("znode get /config/clients/batch", `"producer_byte_rate":"1024"`)
+	standby.stage.expect("znode -c "+standby.address()+" get /config/clients/batch", `"producer_byte_rate":"1024"`)
 }
 
 func TestSwitchKeepsOffsetsAndOpenTransactionsAndGoesBack(t *testing.T) {
@@ -181,12 +187,15 @@ func TestFailedSwitchLiftsItsFence(t *testing.T) {
 	source, standby := newSite(t, 1), newSite(t, 1)
 	source.topic("orders", 1, []int32{1})
 	standby.follow(source, "")
+	spare := newSite(t, 1)
+	spare.follow(source, "")
 	standby.expect("standby switch --fence false --undo true", "The fence is lifted.* error: the switch has failed: the command of --fence has failed")
 	standby.expect("standby status", "^This cluster follows")
 	source.write(source.application(), "orders", "still")
 
 	standby.expect("standby switch --redirect false", "error: this cluster has taken over, but clients may not reach it")
 	standby.expect("standby switch --cancel", "error: this cluster is active")
+	spare.expect("standby check", "whose new records do not come here")
 	source.expectNoWrites("orders")
 	source.expect("standby unfence", "both take writes .* error: nothing was changed")
 	source.expect("standby unfence --yes", "This cluster is active.* ok$")
@@ -195,12 +204,16 @@ func TestFailedSwitchLiftsItsFence(t *testing.T) {
 
 func TestFailoverCommitsNoLostTransactionAndReusesNoOffset(t *testing.T) {
 	source, standby := newSite(t, 1), newSite(t, 2)
+	source.topic("single", 0, []int32{1}, []int32{1})
 	source.topic("orders", 0, []int32{1})
 	source.write(source.application(), "orders", "a")
 	producer := source.application(kgo.TransactionalID("till"))
 	source.must(producer.BeginTransaction())
 	source.write(producer, "orders", "open")
 	standby.follow(source, "")
+	standby.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 1})
+	standby.await("standby failover --timeout 1ms", "error: .* has no leader on the standby; start a broker")
+	standby.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 1})
 	standby.expect("standby failover", "till .* orders-0 .* The source seems to run.* error: nothing was changed")
 
 	standby.expect("standby failover --yes", "This cluster has taken over.* till .* orders-0 .* ok$")
@@ -294,7 +307,7 @@ func TestAnsweringTellsABrokerFromAClosedPort(t *testing.T) {
 	s := newSite(t, 2)
 	addresses := s.Kafka()
 	s.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 2})
-	if open := admin.Answering(t.Context(), addresses); !slices.Equal(open, addresses[:1]) {
+	if open := admin.DialLines(addresses).Answering(); !slices.Equal(open, addresses[:1]) {
 		t.Errorf("open are %v of %v", open, addresses)
 	}
 }
@@ -331,6 +344,7 @@ func TestStandbyNamesItsRightsAndFollowsACLs(t *testing.T) {
 	standby.await("standby failover --yes -c "+atStandby("alice"), "error: .*needs the right ALTER on the cluster")
 	standby.expect("standby switch", "error: the source cannot fence itself")
 	standby.expect("standby switch --fence true --undo true --timeout 200ms --clients "+source.Kafka()[0], "the fence has left open")
+	standby.expect("standby switch --fence true --undo true --clients "+acceptsFour(t), "the fence stops only new connections")
 
 	_, err := source.client.DeleteACLs(t.Context(), passing)
 	source.must(err)
@@ -346,4 +360,23 @@ func TestFollowAtAStartUndoesNoSwitch(t *testing.T) {
 	standby.expect("standby switch", " ok$")
 	start()
 	standby.expect("standby status", "^This cluster is active")
+}
+
+// acceptsFour is an address that answers the connections of two admin.Lines, and refuses later ones.
+func acceptsFour(t *testing.T) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must.NoError(t, err)
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		defer listener.Close()
+		for range 4 {
+			if conn, err := listener.Accept(); err == nil {
+				go func() {
+					defer conn.Close()
+					_, _ = io.Copy(conn, conn) // until the other side closes
+				}()
+			}
+		}
+	}()
+	return listener.Addr().String()
 }

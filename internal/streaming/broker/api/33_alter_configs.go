@@ -116,7 +116,7 @@ func (h *configHandlers) alterTopicConfig(ctx context.Context, topic string, val
 		if err := h.layers().CheckTopicChange(stored, next); err != nil {
 			return nil, refuseConfig(err, "Invalid config value for resource "+topic+": ")
 		}
-		return next, nil
+		return next, h.mayConfigure(topic, stored, next)
 	})
 }
 

@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -32,6 +33,16 @@ func (n *node) mayChange(topic string) error {
 	return nil
 }
 
+// mayConfigure refuses a change of a topic's settings that its source would undo.
+func (n *node) mayConfigure(topic string, old, next map[string]string) error {
+	for _, key := range slices.Concat(slices.Collect(maps.Keys(old)), slices.Collect(maps.Keys(next))) { // any order: one error
+		if old[key] != next[key] && !plan.IsLocal(key) {
+			return n.mayChange(topic)
+		}
+	}
+	return nil
+}
+
 // unlessFenced makes a fenced broker look like a closed port. A client that got answers would stay connected, and never
 // learn where its address leads now.
 func (h *Handlers) unlessFenced(api *api, handle func(*wire.Request)) func(*wire.Request) {
@@ -57,6 +68,15 @@ func (h *clusterHandlers) handleOrder(request *wire.Request, response *kmsg.Desc
 		request.Reply(response)
 		return
 	}
+	reply := func(answer *plan.Answer) {
+		text, _ := json.Marshal(answer) // it has only numbers and strings
+		response.UnknownTags.Set(plan.OrderTag, text)
+		request.Reply(response)
+	}
+	if order.Action == plan.ShowRole { // every client can notice it
+		reply(&plan.Answer{State: plan.State{Role: h.standby.Role()}})
+		return
+	}
 	needed := access.Alter
 	switch order.Action {
 	case plan.ShowState, plan.ShowStatus:
@@ -75,8 +95,6 @@ func (h *clusterHandlers) handleOrder(request *wire.Request, response *kmsg.Desc
 		if answer.State.Role != before && slices.Contains(plan.Changes, order.Action) {
 			h.audit(request, nil, "standby "+string(order.Action), "role", answer.State.Role)
 		}
-		text, _ := json.Marshal(answer) // it has only numbers and strings
-		response.UnknownTags.Set(plan.OrderTag, text)
-		request.Reply(response)
+		reply(answer)
 	})
 }

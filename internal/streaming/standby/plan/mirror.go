@@ -17,8 +17,8 @@ type Setting struct {
 
 const minISRKey = "min.insync.replicas"
 
-// isLocal reports whether a setting depends on a cluster's brokers or on its store. The standby keeps its own.
-func isLocal(key string) bool {
+// IsLocal reports whether a setting depends on a cluster's brokers or on its store. The standby keeps its own.
+func IsLocal(key string) bool {
 	return key == minISRKey || key == "message.format.version" || strings.HasSuffix(key, ".throttled.replicas") ||
 		strings.HasPrefix(key, "remote.") || strings.HasPrefix(key, "local.")
 }
@@ -28,13 +28,13 @@ func isLocal(key string) bool {
 func Settings(source map[string]Setting, present, defaults map[string]string, valid func(key, value string) bool) (wanted map[string]string, unknown []string) {
 	wanted = map[string]string{}
 	for key, value := range present { // any order: it fills a map
-		if _, given := source[key]; !given || isLocal(key) {
+		if _, given := source[key]; !given || IsLocal(key) {
 			wanted[key] = value
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(source)) {
 		switch setting := source[key]; {
-		case isLocal(key), !setting.Own && setting.Value == defaults[key]:
+		case IsLocal(key), !setting.Own && setting.Value == defaults[key]:
 		case valid(key, setting.Value):
 			wanted[key] = setting.Value
 		case setting.Own:

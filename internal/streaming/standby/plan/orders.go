@@ -27,6 +27,7 @@ const (
 // Each broker carries out these.
 const (
 	ShowState Action = "state"
+	ShowRole  Action = "role"   // as this broker knows it, without asking the ensemble; the answer has nothing else
 	Verify    Action = "verify" // Partition, From
 	Fence     Action = "fence"  // from a standby to its source: Standby, Switch; without a Switch, it changes nothing
 	Unfence   Action = "unfence"
@@ -104,7 +105,8 @@ type Review struct {
 type Verified struct {
 	Next       cluster.Offset `json:"next"`
 	Done       bool           `json:"done"`
-	Records    int64          `json:"records"` // that both sides have
+	Records    int64          `json:"records"`          // that both sides have
+	Tiered     int64          `json:"tiered,omitempty"` // offsets that are not on this broker's disk, and were passed over
 	Difference string         `json:"difference,omitempty"`
 }
 

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -47,6 +48,14 @@ func (v *Survey) first(reason func(*Partition) string) string {
 		if why := reason(p.Report); why != "" {
 			return fmt.Sprintf("%v %s", p.TP, why)
 		}
+	}
+	return ""
+}
+
+// Leaderless returns why a failover could not end. Every log must be sealed before the first client writes.
+func (v *Survey) Leaderless() string {
+	if why := v.first(func(*Partition) string { return "" }); why != "" {
+		return why + `; start a broker that has it, or give it up with "understudy topic delete"`
 	}
 	return ""
 }
@@ -141,7 +150,7 @@ func (s State) BeginFailover(survey *Survey, loss Loss) (State, error) {
 
 // StepFailover returns the next state, or what it waits for. Before the caller stores Sealing, it lists the transactions.
 func (s State) StepFailover(survey *Survey) (_ State, waiting string) {
-	if waiting = survey.moving(s.Floor); waiting != "" {
+	if waiting = cmp.Or(survey.Leaderless(), survey.moving(s.Floor)); waiting != "" {
 		return s, waiting
 	}
 	if s.Role == Halted {
