@@ -379,3 +379,16 @@ func TestTopicCreatedOnOtherBrokers(t *testing.T) {
 		}
 	}
 }
+
+func TestEpochsRiseAboveTheFloorOfAStandby(t *testing.T) {
+	const floor = 1 << 20
+	w, _ := threeBrokers(t)
+	for range 2 {
+		w.step(floorRaised{floor})
+		wantState(t, w, 2, floor+cluster.EpochReserve, 2, 3, 1)
+	}
+	w.addTopic("new", ids(1, 2))
+	if w.step(topicsChanged{}); w.state("new", 0).LeaderEpoch.Behind(floor) {
+		t.Errorf("a new partition has %+v", w.state("new", 0))
+	}
+}

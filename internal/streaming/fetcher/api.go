@@ -78,7 +78,7 @@ type Fetched struct {
 	*kmsg.FetchResponseTopicPartition
 	From  Position
 	Asked time.Time
-	// Breaks counts the fetcher's failed connections. After one, the leader may be another process, with another log.
+	// Breaks counts the fetcher's failed or replaced connections. After one, the leader may be another process, with another log.
 	Breaks int
 }
 

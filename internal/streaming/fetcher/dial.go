@@ -117,6 +117,7 @@ func (f *fetcher) connect(ctx context.Context) bool {
 
 // disconnect keeps the session id: the next full fetch asks the leader to close that session.
 func (f *fetcher) disconnect() {
+	f.breaks++
 	if f.client != nil {
 		f.client.Close()
 		f.client = nil

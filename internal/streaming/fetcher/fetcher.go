@@ -309,7 +309,6 @@ func (f *fetcher) fail(what string, err error) {
 		level = slog.LevelDebug
 	}
 	f.logger.Log(context.Background(), level, what, "err", err)
-	f.breaks++
 	f.disconnect()
 }
 

@@ -130,6 +130,9 @@ func (m *Manager) NoteRefusal(part *AppendPart, err error) {
 // CheckOrder returns an error if a part would overtake a batch that was refused. Append calls it, and so does a
 // caller that waits before it appends. The error is not for NoteRefusal: the refusals would never end.
 func (m *Manager) CheckOrder(part *AppendPart, log *commitlog.Log) error {
+	if m.closed.Load() {
+		return nil // the part gets ErrClosed; the earlier batches have gone to the source
+	}
 	if first, found := m.earlier(part); found && !log.Producers().Knows(part.Sequenced.ProducerID()) {
 		return first.later(m.running())
 	}

@@ -24,15 +24,16 @@ import (
 // copier keeps an order for each partition that this broker leads.
 type copier struct {
 	*term
-	fetchers *fetcher.Set
-	wake     queue.Signal
-	budget   *quota.Bucket // this broker's share of the rate
+	fetchers   *fetcher.Set
+	wake       queue.Signal
+	unmeasured queue.Signal  // see measure
+	budget     *quota.Bucket // this broker's share of the rate
 
 	unreplicated atomic.Int64 // bytes that wait for followers
 	replicated   queue.Signal
 
 	mu       sync.Mutex
-	replicas map[*commitlog.Log]*replica // only run changes it
+	replicas map[*commitlog.Log]*replica // only run replaces it; the map does not change
 }
 
 const (
@@ -44,7 +45,10 @@ const (
 )
 
 func newCopier(t *term) *copier {
-	c := &copier{term: t, wake: queue.NewSignal(), replicated: queue.NewSignal(), replicas: map[*commitlog.Log]*replica{}, budget: quota.NewBucket(1, restMin)}
+	c := &copier{
+		term: t, wake: queue.NewSignal(), unmeasured: queue.NewSignal(), replicated: queue.NewSignal(),
+		replicas: map[*commitlog.Log]*replica{}, budget: quota.NewBucket(1, restMin),
+	}
 	size := int64(responseBytes)
 	if t.began.Rate > 0 {
 		size = min(size, max(t.began.Rate/8, 16<<10))
@@ -97,6 +101,36 @@ func (c *copier) step(ctx context.Context) {
 	if state.Role == plan.Sealing {
 		const sealers = 16
 		c.runner.Each(len(led), sealers, func(i int) { led[i].seal(&state.State) })
+	}
+}
+
+// measure serves plan.Copy.Unmeasured, with one request for each broker of the source.
+func (c *copier) measure(ctx context.Context) {
+	for c.runner.Wait(ctx, c.runner.Now().Add(copierPeriod), c.unmeasured.Ready()) {
+		c.mu.Lock()
+		led := c.replicas
+		c.mu.Unlock()
+		leaders, tickets := map[cluster.TopicPartition]source.Leader{}, map[*replica]int{}
+		for _, r := range led { // any order: it fills maps
+			r.update(func() {
+				if r.sink == nil || r.failure != "" {
+					return
+				}
+				if ticket, needed := r.copy.Unmeasured(); needed {
+					leaders[r.tp], tickets[r] = r.sink.from, ticket
+				}
+			})
+		}
+		if len(leaders) == 0 {
+			continue
+		}
+		ends := c.source.Ends(ctx, leaders)
+		for r, ticket := range tickets { // any order: each is independent
+			if end, known := ends[r.tp]; known {
+				r.update(func() { r.copy.Measured(ticket, end, r.snapshot()) })
+			}
+		}
+		background.Sleep(ctx, c.runner, restMin/4)
 	}
 }
 

@@ -26,6 +26,7 @@ type manager struct {
 	settingsAt time.Time
 	noteEvery  map[string]time.Duration // for compacted topics
 	attempt    attempt
+	allClosed  bool // see stillOpen
 
 	mu       sync.Mutex
 	listed   *source.View // whose topics were mirrored last
@@ -61,7 +62,10 @@ func (m *manager) run(ctx context.Context) {
 		if m.Controls() && m.state.Load().Loss == nil {
 			m.round(ctx)
 		} else {
-			m.locked(func() { m.last = nil })
+			m.locked(func() { // another controller may copy a topic again
+				m.last, m.listed, m.notes = nil, nil, nil
+				clear(m.complete)
+			})
 		}
 		background.Sleep(ctx, m.runner, min(restFactor*m.runner.Now().Sub(began), settingsPeriod))
 	}
@@ -277,7 +281,7 @@ func (m *manager) status(ctx context.Context) (*plan.Status, error) {
 	}
 	var view *source.View
 	var listedMs int64
-	if m.locked(func() { view = m.listed }); view == nil && m.failure.Load() != nil {
+	if m.locked(func() { view = m.listed }); view == nil {
 		view = m.source.View()
 	}
 	if view != nil {

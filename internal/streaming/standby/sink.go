@@ -118,11 +118,12 @@ func (r *replica) report(epoch cluster.LeaderEpoch) plan.Partition {
 // sink takes the records of one order.
 type sink struct {
 	*replica
-	in cluster.LeaderEpoch
+	in   cluster.LeaderEpoch
+	from source.Leader
 }
 
 func (r *replica) newSink() *sink {
-	s := &sink{r, r.epoch}
+	s := &sink{r, r.epoch, r.leader}
 	r.update(func() { r.sink = s })
 	return s
 }
@@ -258,6 +259,9 @@ func (s *sink) decide(compares bool, err *error, step func()) {
 		}
 		if s.refused || s.copy.Stop != was {
 			s.wake.Wake()
+		}
+		if _, needed := s.copy.Unmeasured(); needed && *err == nil {
+			s.unmeasured.Wake()
 		}
 	})
 }

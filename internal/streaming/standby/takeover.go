@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/broker/zkmode"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/streaming/standby/source"
@@ -28,10 +30,11 @@ const (
 
 // attempt is what one controller has learned in a switch.
 type attempt struct {
-	number           int64
-	fenced, mirrored bool
-	ends             plan.Ends
-	endsAt           time.Time // when they were first read
+	number   int64
+	fenced   []cluster.BrokerID // those of the source that have fenced themselves
+	mirrored bool
+	ends     plan.Ends
+	endsAt   time.Time // when they were first read
 }
 
 // mirrorNow returns what does not follow the source at this moment.
@@ -135,15 +138,15 @@ func (m *manager) stepSwitch(ctx context.Context, state *stored, order *plan.Ord
 	if err != nil {
 		return waiting(fmt.Sprintf("the source does not answer the standby; the fence must leave its address open: %v", err))
 	}
-	if state.SelfFence && !a.fenced {
+	if state.SelfFence && !slices.Equal(a.fenced, view.BrokerIDs()) {
 		if err := m.orderSource(ctx, view, plan.Fence, order.Switch); err != nil {
 			return waiting(err.Error())
 		}
-		a.fenced = true
+		a.fenced = view.BrokerIDs()
 		return nil // with a view from after the fence
 	}
 	began := m.runner.Now()
-	ends := m.source.Ends(ctx, view)
+	ends := m.source.Ends(ctx, view.Leaders())
 	same := a.ends != nil && maps.Equal(ends, a.ends)
 	if !same {
 		a.ends, a.endsAt = ends, m.runner.Now()
@@ -158,6 +161,11 @@ func (m *manager) stepSwitch(ctx context.Context, state *stored, order *plan.Ord
 	next, why := state.StepSwitch(survey, ends, same && (state.SelfFence || began.Sub(a.endsAt) >= quietTime))
 	if why != "" && !same && !state.SelfFence {
 		why += "; the source may still be written to"
+	}
+	if next.Role == plan.Active {
+		if err := m.source.Confirm(ctx, view); err != nil {
+			return waiting(err.Error())
+		}
 	}
 	return m.store(ctx, state, survey, next, why)
 }
@@ -228,6 +236,11 @@ func (m *manager) stepFailover(ctx context.Context, state *stored) error {
 		return m.store(ctx, state, survey, next, "")
 	}
 	next, why := state.StepFailover(survey)
+	if next.Role == plan.Active {
+		if err := m.checkSurveyed(ctx, survey); err != nil {
+			return waiting(err.Error())
+		}
+	}
 	if state.Role == plan.Halted && next.Role == plan.Sealing {
 		next.Loss = new(*state.Loss)
 		if err := m.listTorn(ctx, next.Loss); err != nil {
@@ -235,6 +248,26 @@ func (m *manager) stepFailover(ctx context.Context, state *stored) error {
 		}
 	}
 	return m.store(ctx, state, survey, next, why)
+}
+
+// checkSurveyed looks for partitions that were created, but not announced yet. They would open without being sealed.
+func (m *manager) checkSurveyed(ctx context.Context, survey *plan.Survey) error {
+	names, deleted, err := zkmode.Store{Registry: m.Registry}.TopicNames(ctx)
+	if err != nil {
+		return err
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(deleted, name) || !cluster.RulesOf(name).Copied() })
+	assignments, err := m.Registry.TopicAssignments(ctx, names, false)
+	surveyed := map[string]int{}
+	for _, p := range survey.Partitions {
+		surveyed[p.TP.Topic]++
+	}
+	for _, name := range names {
+		if surveyed[name] < len(assignments[name].Partitions) {
+			return fmt.Errorf("topic %s is being created", name)
+		}
+	}
+	return err
 }
 
 // listTorn finds the transactions of which a part may be missing. Those with a marker from before the standby was last

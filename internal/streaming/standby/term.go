@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +48,7 @@ func (s *Standby) runTerm(ctx context.Context, state *plan.State) {
 	t.copier, t.manager = newCopier(t), newManager(t)
 	t.runner.Go(t.watchSource)
 	t.runner.Go(t.copier.run)
+	t.runner.Go(t.copier.measure)
 	t.runner.Go(t.manager.run)
 	s.term.Store(t)
 	for t.serves(&s.state.Load().State) && s.runner.Wait(ctx, time.Time{}, s.changed.Ready()) {
@@ -110,6 +112,7 @@ func (t *term) readNotes(ctx context.Context, topics []string) (notes map[string
 			void = append(void, topic)
 		}
 	}
+	slices.Sort(void)
 	return notes, void, err
 }
 

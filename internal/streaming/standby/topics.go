@@ -71,6 +71,9 @@ func (m *manager) create(ctx context.Context, state *plan.State, view *source.Vi
 	fail := func(name string, err error) {
 		problems = append(problems, fmt.Sprintf("Topic %s cannot be created: %v.", name, err))
 	}
+	if open := m.stillOpen(ctx, state); open != cluster.NoBroker {
+		return []string{fmt.Sprintf("Topics are created when broker %d has learned that the cluster follows.", open)}
+	}
 	taken, _, err := zkmode.Store{Registry: m.Registry}.TopicNames(ctx)
 	if err != nil {
 		return []string{fmt.Sprintf("Topics cannot be created: %v.", err)}
@@ -120,6 +123,22 @@ func (m *manager) create(ctx context.Context, state *plan.State, view *source.Vi
 		}
 	}
 	return problems
+}
+
+// stillOpen returns a broker that may not know yet that the cluster follows, or NoBroker. It would let producers write to
+// a new topic. After closingTime, it has read the state or lost its session.
+func (m *manager) stillOpen(ctx context.Context, state *plan.State) cluster.BrokerID {
+	const closingTime = time.Minute
+	if m.allClosed || m.runner.Now().Sub(time.UnixMilli(state.SinceMs)) > closingTime {
+		return cluster.NoBroker
+	}
+	brokers := m.liveBrokers()
+	answers, _ := m.askAll(ctx, brokers, reportTimeout, &plan.Order{Action: plan.Describe, Version: m.state.Load().version})
+	if at := slices.IndexFunc(answers, func(a *plan.Answer) bool { return !a.State.Role.IsStandby() }); at >= 0 {
+		return brokers[at]
+	}
+	m.allClosed = true
+	return cluster.NoBroker
 }
 
 // newTopic keeps the source's topic id: franz-go's clients stop at another one.

@@ -27,6 +27,7 @@ type Table struct {
 	discardUpTo map[cluster.TopicPartition]uint64
 	open        map[int64]map[cluster.TopicPartition]change // by producer: its open transaction
 	seq         uint64
+	deleting    int // writes of Delete that have not ended
 }
 
 type change struct {
@@ -214,6 +215,9 @@ func (t *Table) Write(commits []Commit, producer *statemachine.Producer, done fu
 // would send the consumers of such offsets to the log's start. A commit in flight must win, so its partition is left out.
 func (t *Table) DropEpochsBelow(first cluster.LeaderEpoch, out *statemachine.Effects) {
 	const commitsMax = 500 // of one write
+	if t.deleting > 0 {    // a commit would undo that
+		return
+	}
 	var commits []Commit
 	for _, tp := range t.Expired(func(tp cluster.TopicPartition) bool {
 		epoch := cluster.LeaderEpoch(t.committed[tp].offset.LeaderEpoch)
@@ -231,11 +235,12 @@ func (t *Table) DropEpochsBelow(first cluster.LeaderEpoch, out *statemachine.Eff
 // acknowledged offsets must not be lost.
 func (t *Table) Delete(partitions []cluster.TopicPartition, done func(now time.Time, err error, out *statemachine.Effects)) statemachine.Write {
 	t.seq++
+	t.deleting++
 	seq := t.seq
 	return statemachine.Write{
 		Acknowledged: true, Records: t.Tombstones(partitions),
 		OnComplete: func(now time.Time, err error, out *statemachine.Effects) {
-			if err == nil {
+			if t.deleting--; err == nil {
 				for _, tp := range partitions {
 					t.removeUpTo(tp, seq)
 				}

@@ -83,3 +83,27 @@ func TestDeletedOffsetsOfATransaction(t *testing.T) {
 		t.Error("the table keeps a transaction without offsets")
 	}
 }
+
+func TestEpochsOfASourceAreDropped(t *testing.T) {
+	table := New("g")
+	tp2 := cluster.TopicPartition{Topic: "t", Partition: 2}
+	for tp, epoch := range map[cluster.TopicPartition]int32{tp0: 99, tp1: 100, tp2: 7} {
+		table.Put(tp, records.Offset{Offset: 5, LeaderEpoch: epoch})
+	}
+	var out statemachine.Effects
+	deletion := table.Delete([]cluster.TopicPartition{tp0}, func(time.Time, error, *statemachine.Effects) {})
+	if table.DropEpochsBelow(100, &out); len(out.Writes) > 0 {
+		t.Fatal("a commit follows a deletion, and would undo it")
+	}
+	deletion.Complete(time.Time{}, errors.New("not replicated"), &out)
+	commit := table.Write([]Commit{{tp2, records.Offset{Offset: 6, LeaderEpoch: 101}}}, nil, ignore)
+	table.DropEpochsBelow(100, &out)
+	for _, write := range append([]statemachine.Write{commit}, out.Writes...) {
+		write.Complete(time.Time{}, nil, &out)
+	}
+	for tp, want := range map[cluster.TopicPartition][2]int64{tp0: {5, -1}, tp1: {5, 100}, tp2: {6, 101}} {
+		if got, _ := table.Get(tp); [2]int64{got.Offset, int64(got.LeaderEpoch)} != want {
+			t.Errorf("%v: %+v, want %v", tp, got, want)
+		}
+	}
+}

@@ -29,13 +29,15 @@ type Copy struct {
 	// safeSince is the stored time of a complete copy, or when the first one began.
 	safeSince time.Time
 	progress
+
+	interruptions int
 }
 
 // NewCopy returns the copy of a partition for a new leader.
 func NewCopy(note *Note, partition int32) *Copy {
 	return &Copy{
 		Stop: note.Stops[partition], Skipped: note.Skipped[partition], safeSince: time.UnixMilli(max(note.BeganMs, note.CompleteMs)),
-		nextEpoch: math.MinInt32, progress: progress{sourceEnd: cluster.NoOffset},
+		nextEpoch: math.MinInt32, progress: progress{sourceEnd: cluster.NoOffset, measured: cluster.NoOffset},
 	}
 }
 
@@ -53,12 +55,36 @@ type Log struct {
 type Response struct {
 	From, Start, End cluster.Offset // End is the high watermark
 	Records          []byte
-	Breaks           int // how many connections have failed
+	Breaks           int // how many connections have ended
 	Asked, Now       time.Time
 }
 
 // Interrupt is called after an error, and when the source has another leader.
-func (c *Copy) Interrupt() { c.joined = false }
+func (c *Copy) Interrupt() {
+	c.joined, c.measured = false, cluster.NoOffset
+	c.interruptions++
+}
+
+// Unmeasured reports whether the copy needs to know where the log of the source's leader ends. A fetch shows only the high
+// watermark, and that of a new leader can be below records which its predecessor has committed.
+func (c *Copy) Unmeasured() (ticket int, needed bool) {
+	return c.interruptions, c.measured == cluster.NoOffset
+}
+
+// Measured takes an end that was read after Unmeasured has returned the ticket.
+func (c *Copy) Measured(ticket int, end cluster.Offset, log *Log) {
+	if ticket != c.interruptions {
+		return
+	}
+	if !c.joined && end < log.End { // no fetch fails if only one offset is missing
+		c.endsEarlier(end, log)
+	}
+	c.measured = end
+}
+
+func (c *Copy) endsEarlier(end cluster.Offset, log *Log) {
+	c.stop(Stop{Cause: fmt.Sprintf("its history has changed: the source ends at offset %d, and this log at %d", end, log.End)})
+}
 
 // From returns the offset of the next fetch.
 func (c *Copy) From(log *Log) cluster.Offset {
@@ -71,7 +97,8 @@ func (c *Copy) From(log *Log) cluster.Offset {
 // Take returns the batches to append. They may share the response's memory. If the append fails, the next fetch joins again.
 func (c *Copy) Take(r *Response, log *Log) ([]byte, error) {
 	if r.Breaks != c.breaks || log.End != c.end {
-		c.joined, c.breaks, c.end = false, r.Breaks, log.End
+		c.Interrupt()
+		c.breaks, c.end = r.Breaks, log.End
 	}
 	c.sourceStart, c.sourceEnd = r.Start, r.End
 	if r.From != c.From(log) {
@@ -79,7 +106,7 @@ func (c *Copy) Take(r *Response, log *Log) ([]byte, error) {
 	}
 	batches, converted, err := Batches(r.Records)
 	if err != nil {
-		c.joined = false
+		c.Interrupt()
 		return nil, err
 	}
 	list := split(batches)
@@ -89,7 +116,8 @@ func (c *Copy) Take(r *Response, log *Log) ([]byte, error) {
 			return nil, err
 		}
 	case len(list) > 0 && log.End > log.LocalStart && list[0].LeaderEpoch() != c.sourceEpoch && list[0].LeaderEpoch() != c.nextEpoch:
-		c.joined, c.nextEpoch = false, list[0].LeaderEpoch() // before Kafka 2.1, no error tells of an election
+		c.Interrupt() // before Kafka 2.1, no error tells of an election
+		c.nextEpoch = list[0].LeaderEpoch()
 		return nil, nil
 	}
 	for len(list) > 0 && list[0].LastOffset() < log.End {
@@ -151,7 +179,7 @@ func (c *Copy) assume() {
 }
 
 func (c *Copy) stop(why Stop) {
-	if c.joined = false; !c.Stop.Final {
+	if c.Interrupt(); !c.Stop.Final {
 		c.Stop = why
 	}
 }
@@ -181,9 +209,9 @@ func (c *Copy) mayMissDeletions(r *Response, log *Log, list []record.Batch) bool
 func (c *Copy) OutOfRange(from, start, end cluster.Offset, log *Log) cluster.Offset {
 	switch {
 	case end < from:
-		c.stop(Stop{Cause: fmt.Sprintf("its history has changed: the source ends at offset %d, and this log at %d", end, log.End)})
+		c.endsEarlier(end, log)
 	case start <= from:
-		c.joined = false
+		c.Interrupt()
 	case log.End == 0:
 		c.joined, c.Stop = true, Stop{}
 	case !c.joined:
@@ -215,7 +243,8 @@ func (c *Copy) Start(committed cluster.Offset) cluster.Offset {
 // Report fills in what the copy knows. answered is when the source's leader was last asked with success.
 func (c *Copy) Report(p *Partition, answered, now time.Time) {
 	c.reach(p.Committed)
-	if c.joined && c.end == p.End && c.sourceEnd == p.Committed && answered.After(c.complete) {
+	hasAll := c.measured != cluster.NoOffset && max(c.sourceEnd, c.measured) <= p.Committed
+	if c.joined && c.end == p.End && hasAll && answered.After(c.complete) {
 		c.complete = answered
 	}
 	p.SourceStart, p.SourceEnd, p.Joined, p.Uncompared = c.sourceStart, c.sourceEnd, c.joined, c.uncompared
@@ -228,8 +257,9 @@ func (c *Copy) Report(p *Partition, answered, now time.Time) {
 // progress turns offsets into time: the log is complete as of a fetch when it has committed what the source had then.
 type progress struct {
 	sourceStart, sourceEnd cluster.Offset
-	marks                  []mark    // that are not reached yet, oldest first
-	complete               time.Time // zero: not known
+	measured               cluster.Offset // since the last interruption; see Copy.Unmeasured
+	marks                  []mark         // that are not reached yet, oldest first
+	complete               time.Time      // zero: not known
 }
 
 type mark struct {
@@ -240,8 +270,11 @@ type mark struct {
 // note spaces the marks by a share of the lag, so that a long one needs few.
 func (p *progress) note(end cluster.Offset, at time.Time) {
 	const share = 16
+	if p.measured == cluster.NoOffset {
+		return
+	}
 	if n := len(p.marks); n == 0 || at.Sub(p.marks[n-1].at) > max(at.Sub(p.marks[0].at)/share, 50*time.Millisecond) {
-		p.marks = append(p.marks, mark{end, at})
+		p.marks = append(p.marks, mark{max(end, p.measured), at})
 	}
 }
 

@@ -42,7 +42,7 @@ type Known struct {
 }
 
 // Summarise makes a status of reports that were asked for at a time. The source has last listed its topics at listedMs, or
-// never if that is 0.
+// never if that is 0. Later topics and partitions may be missing, so nothing counts as complete at a later time.
 func Summarise(survey *Survey, known func(topic string) Known, atMs, listedMs int64) *Status {
 	status := &Status{AtMs: atMs, CompleteMs: cmp.Or(listedMs, atMs), Topics: []TopicStatus{}, Problems: []string{}}
 	for rest := survey.Partitions; len(rest) > 0; {
@@ -52,7 +52,7 @@ func Summarise(survey *Survey, known func(topic string) Known, atMs, listedMs in
 			count = len(rest)
 		}
 		before := known(name)
-		topic := TopicStatus{Name: name, Partitions: count, CompleteMs: cmp.Or(listedMs, atMs), Gone: before.Gone}
+		topic := TopicStatus{Name: name, Partitions: count, CompleteMs: listedMs, Gone: before.Gone}
 		for _, p := range rest[:count] {
 			topic.add(p, atMs)
 		}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,27 +19,24 @@ import (
 
 // Ends reads where the logs end. It asks as the debugging replica, which needs no more rights than a consumer, and also
 // learns of records with acks=1 that are not committed yet. The result lacks the partitions whose leaders do not answer.
-func (c *Cluster) Ends(ctx context.Context, view *View) plan.Ends {
-	brokers := view.BrokerIDs()
+func (c *Cluster) Ends(ctx context.Context, leaders map[cluster.TopicPartition]Leader) plan.Ends {
+	requests := map[cluster.BrokerID]*kmsg.ListOffsetsRequest{}
+	for _, tp := range slices.SortedFunc(maps.Keys(leaders), cluster.TopicPartition.Compare) {
+		leader := leaders[tp]
+		if requests[leader.ID] == nil {
+			requests[leader.ID] = &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: int32(cluster.DebugReplica)}
+		}
+		request := requests[leader.ID]
+		if n := len(request.Topics); n == 0 || request.Topics[n-1].Topic != tp.Topic {
+			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: tp.Topic})
+		}
+		asked := &request.Topics[len(request.Topics)-1]
+		asked.Partitions = append(asked.Partitions,
+			kmsg.ListOffsetsRequestTopicPartition{Partition: tp.Partition, CurrentLeaderEpoch: int32(leader.Epoch), Timestamp: peers.Latest})
+	}
+	brokers := slices.Sorted(maps.Keys(requests))
 	responses := make([]kmsg.Response, len(brokers))
-	c.runner.Each(len(brokers), len(brokers), func(i int) {
-		request := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: int32(cluster.DebugReplica)}
-		for _, name := range view.Names() {
-			asked := kmsg.ListOffsetsRequestTopic{Topic: name}
-			for number, leader := range view.Topics[name].Partitions {
-				if leader.ID == brokers[i] {
-					asked.Partitions = append(asked.Partitions,
-						kmsg.ListOffsetsRequestTopicPartition{Partition: int32(number), CurrentLeaderEpoch: int32(leader.Epoch), Timestamp: peers.Latest})
-				}
-			}
-			if len(asked.Partitions) > 0 {
-				request.Topics = append(request.Topics, asked)
-			}
-		}
-		if len(request.Topics) > 0 {
-			responses[i], _ = c.Ask(ctx, brokers[i], request)
-		}
-	})
+	c.runner.Each(len(brokers), len(brokers), func(i int) { responses[i], _ = c.Ask(ctx, brokers[i], requests[brokers[i]]) })
 	ends := plan.Ends{}
 	for _, response := range responses {
 		if response == nil {

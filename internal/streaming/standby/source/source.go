@@ -3,6 +3,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,7 @@ type Cluster struct {
 	mu     sync.Mutex
 	shared map[string]peers.Connection // by address; nil after Close
 	last   string                      // the address that has last described the cluster
+	since  time.Time                   // when that was chosen
 }
 
 // New returns a source. With an id, it uses no broker of another cluster: addresses move in a switch.
@@ -85,8 +87,25 @@ func (v *View) Leader(tp cluster.TopicPartition) (Leader, bool) {
 	return topic.Partitions[tp.Partition], alive
 }
 
+// Leaders returns those of all partitions that have one.
+func (v *View) Leaders() map[cluster.TopicPartition]Leader {
+	leaders := map[cluster.TopicPartition]Leader{}
+	for name, topic := range v.Topics {
+		for number, leader := range topic.Partitions {
+			if _, alive := v.Brokers[leader.ID]; alive {
+				leaders[cluster.TopicPartition{Topic: name, Partition: int32(number)}] = leader
+			}
+		}
+	}
+	return leaders
+}
+
 // View returns the result of the latest Refresh that has succeeded, or nil.
 func (c *Cluster) View() *View { return c.view.Load() }
+
+// stayMax is for how long one broker is asked for the metadata. A broker that has lost its cluster continues to answer,
+// and to call itself a leader.
+const stayMax = 10 * time.Second
 
 // Refresh asks one broker after the other for the metadata.
 func (c *Cluster) Refresh(ctx context.Context) (*View, error) {
@@ -103,6 +122,12 @@ func (c *Cluster) Refresh(ctx context.Context) (*View, error) {
 		}
 	}
 	c.mu.Lock()
+	if old, now := c.View(), c.runner.Now(); old == nil {
+		c.since = now
+	} else if now.Sub(c.since) > stayMax {
+		ids := old.BrokerIDs()
+		c.last, c.since = old.Brokers[ids[(slices.Index(ids, old.Broker)+1)%len(ids)]].Address(), now
+	}
 	first := max(slices.Index(addresses, c.last), 0)
 	c.mu.Unlock()
 	for i := 0; i < len(addresses) && (ctx.Err() == nil || i == 0); i++ {
@@ -124,6 +149,29 @@ func (c *Cluster) Refresh(ctx context.Context) (*View, error) {
 		}
 	}
 	return nil, failure
+}
+
+// Confirm returns nil if all brokers of a view have the same topics and leaders. Otherwise a leader in it may have been
+// replaced, and lack records. The next Refresh then asks a broker that differs.
+func (c *Cluster) Confirm(ctx context.Context, view *View) error {
+	ids := view.BrokerIDs()
+	errs := make([]error, len(ids))
+	c.runner.Each(len(ids), len(ids), func(i int) {
+		address := view.Brokers[ids[i]].Address()
+		other, err := c.describe(ctx, address)
+		if errs[i] = err; err == nil && !other.equals(view) {
+			errs[i] = fmt.Errorf("the source's brokers %d and %d name different brokers, topics or leaders", view.Broker, ids[i])
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.last = address
+		}
+	})
+	return cmp.Or(errs...)
+}
+
+func (v *View) equals(other *View) bool {
+	return slices.Equal(v.BrokerIDs(), other.BrokerIDs()) &&
+		maps.EqualFunc(v.Topics, other.Topics, func(a, b *Topic) bool { return a.ID == b.ID && slices.Equal(a.Partitions, b.Partitions) })
 }
 
 func (c *Cluster) describe(ctx context.Context, address string) (*View, error) {
