@@ -3,6 +3,7 @@
 package main
 
 import (
+	"maps"
 	"slices"
 	"testing"
 
@@ -32,12 +33,17 @@ const (
 // TestMutations plants bugs into the product, one at a time, and fails unless the simulator or
 // a named test finds each. See package mutant and docs/internals/simulator.md.
 func TestMutations(t *testing.T) {
+	proofs, variants := maps.Clone(streamingProofs), map[string]string{
+		"futile-failover": "machines", "writes-pause": "guarantees", "acks-1-lost": "guarantees", "acks-1-paced": "guarantees",
+		"local-delete-early": "tiering", "retention-early": "tiering", "waits-for-store": "tiering", "tier-backlog": "tiering",
+	}
+	for invariant, bug := range standbyProofs {
+		proofs[invariant], variants[invariant] = bug, "standby"
+	}
 	mutant.Catch(t, "..", "testdata/caught.txt",
-		mutant.List{World: "streaming", Proofs: streamingProofs, Bugs: slices.Concat(streamingBugs, moreStreamingBugs, noteBugs,
-			storageBugs, transactionBugs, consumerBugs, compactionBugs, accidentBugs, witnessBugs, loopBugs, bluntStreamingBugs),
-			Variants: map[string]string{"futile-failover": "machines", "writes-pause": "guarantees", "acks-1-lost": "guarantees",
-				"acks-1-paced":       "guarantees",
-				"local-delete-early": "tiering", "retention-early": "tiering", "waits-for-store": "tiering", "tier-backlog": "tiering"}},
+		mutant.List{World: "streaming", Proofs: proofs, Variants: variants, Bugs: slices.Concat(streamingBugs, moreStreamingBugs, noteBugs,
+			storageBugs, transactionBugs, consumerBugs, compactionBugs, accidentBugs, witnessBugs, loopBugs, bluntStreamingBugs)},
+		mutant.List{World: "standby", Bugs: standbyBugs},
 		mutant.List{World: "guarantees", Bugs: guaranteeBugs},
 		mutant.List{World: "machines", Bugs: machineBugs},
 		mutant.List{World: "disks", Bugs: diskBugs},

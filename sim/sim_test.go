@@ -16,6 +16,7 @@ var seeds = map[string]struct{ usual, long int }{
 	"disks":        {usual: 4, long: 30},
 	"guarantees":   {usual: 16, long: 120},
 	"tiering":      {usual: 4, long: 30},
+	"standby":      {usual: 4, long: 20},
 	"coordination": {usual: 30, long: 500},
 }
 
@@ -26,6 +27,7 @@ var does = map[string]map[string]int{
 	"disks":        {"records committed": 100, "logs moved": 2, "moments on a full disk": 5},
 	"guarantees":   {"records committed": 100, "mishaps": 1},
 	"tiering":      {"records committed": 100, "local starts moved": 3, "remote reads": 2},
+	"standby":      {"records copied": 50, "acknowledged batches": 50},
 	"coordination": {"entries": 30, "answers": 50},
 }
 

@@ -139,7 +139,11 @@ func (b *broker) stepAt(at time.Time, do func()) {
 
 // logger writes the broker's log to the trace.
 func (b *broker) logger() *slog.Logger {
-	return b.w.Logger("log", slog.LevelDebug).With("broker", int(b.id))
+	who := "log"
+	if b.w.sites != nil {
+		who = b.w.id
+	}
+	return b.w.Logger(who, slog.LevelDebug).With("broker", int(b.id))
 }
 
 // listening reports whether the broker serves requests.
@@ -273,7 +277,7 @@ func (b *broker) start() {
 	}
 	b.opening = true
 	logs, err := commitlog.Open(commitlog.Config{
-		Dirs: w.config.logDirs(), FS: vfs.WithFaults(b.disk, b.script(b.incarnation)), ClusterID: "sim", BrokerID: b.id,
+		Dirs: w.config.logDirs(), FS: vfs.WithFaults(b.disk, b.script(b.incarnation)), ClusterID: w.id, BrokerID: b.id,
 		RecoveryThreads: 1, FlushBytes: w.config.flushBytes, Stepped: true, Now: b.clock, Logger: b.logger(),
 		Periods: w.config.logPeriods(), Tiered: w.config.tiers, OnDirFailure: b.dirFailed, Bare: w.config.chunk > 0,
 		SyncAfter: time.Duration(w.config.flushBytes%3) * time.Minute, // mostly a slow disk, which loses more with its power

@@ -175,6 +175,10 @@ func (c *checker) afterStep(b *broker) {
 	if b.rep == nil {
 		return
 	}
+	if c.w.sites != nil {
+		c.w.sites.afterStep(b)
+		return
+	}
 	for _, p := range c.parts {
 		log := p.logOf(b)
 		if log == nil {
@@ -613,6 +617,9 @@ func (c *checker) treeChanged(events []znode.Event) {
 		if event.Type == jute.EventChildrenChanged {
 			continue
 		}
+		if event.Path == registry.PathStandby {
+			c.w.sites.roleWritten(c.w)
+		}
 		if topic, ok := registry.TopicOfPath(event.Path); ok {
 			if event.Type == jute.EventDeleted {
 				c.topicGone(topic)
@@ -810,6 +817,9 @@ func (c *checker) sessionEnded(id jute.SessionID) {
 // started checks a broker after its start: its disk is read with the first step. A log that is
 // shorter than before a kill has lost data that the page cache keeps.
 func (c *checker) started(b *broker) {
+	if c.w.sites != nil {
+		return
+	}
 	for _, p := range c.parts {
 		m := p.mirror(b.id)
 		if b.offline(p.tp) { // data on the dead disk stays there, unless the broker lost power

@@ -186,4 +186,23 @@
 //	session-life           no ephemeral znode survives its session, and no process takes the session of one that runs
 //	no-convergence         after the last fault, everything is replicated, acknowledged and read in the end
 //	no-progress            every step ends, and so does the run
+//
+// # Invariants of Standby
+//
+//	copy-differs           a copied record has the source's offset, content and producer, and none is left out
+//	history-mixed          a copy does not continue in another history, unless the source has deleted its last record
+//	copy-deleted           the standby deletes only records that the source has deleted from the same history
+//	deletion-missed        after a switch, a compacted topic has the source's keys and values
+//	lag-understated        a topic has all records from before the time at which it is said to be complete
+//	source-written         the standby sends its source only requests that read, and orders
+//	both-writable          the standby takes no record before it opens, and after a switch the source takes none
+//	epoch-below-source     the standby opens with higher leader epochs than the source has
+//	switch-loses           after a switch, the standby has every acknowledged record
+//	switch-doubles         ... and stores none of them again
+//	switch-tears           ... and each transaction has one outcome: the one that its producer was told
+//	failover-misses        after a failover, the standby has all records from before the announced time
+//	failover-commits       ... and commits no transaction that has begun at the source
+//	offset-reused          ... and gives no record an offset that the source has used
+//	takeover-refuses       idempotent producers continue at the standby
+//	takeover-stalls        after the last fault, a switch or failover ends, and so does every transaction
 package streaming

@@ -233,7 +233,7 @@ func (w *world) cut(cuts [][2]node, d time.Duration) {
 		w.network.cut[cut] = true
 		if to := w.processOf(cut[1]); to != nil && w.config.rejects {
 			for _, c := range to.accepted {
-				if node(c.from.id) == cut[0] {
+				if c.client == cut[0] {
 					c.reset()
 				}
 			}

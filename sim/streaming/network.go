@@ -40,6 +40,7 @@ const (
 	firstMember     node = 200
 	firstTransactor node = 300
 	firstConsumer   node = 400
+	standbyNode     node = 500 // all brokers of a standby, in its source's network
 )
 
 var (

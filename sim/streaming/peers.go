@@ -101,7 +101,12 @@ var errReset = errors.New("connection reset by peer")
 
 // Dial connects to a broker. As TCP does, it repeats an attempt that gets no answer after a second, and doubles that.
 func (b peersOf) Dial(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (peers.Connection, error) {
-	w, n := b.w, b.w.network
+	return b.dial(ctx, b.w, node(b.id), endpoint, options)
+}
+
+// dial connects to a broker of a cluster, in whose network this broker is the node me.
+func (b *broker) dial(ctx context.Context, w *world, me node, endpoint cluster.Endpoint, options wire.ClientOptions) (peers.Connection, error) {
+	n := w.network
 	at := slices.IndexFunc(w.brokers, func(other *broker) bool { return hostOf(other.id) == endpoint.Host })
 	if at < 0 {
 		return nil, fmt.Errorf("no such host: %s", endpoint.Host)
@@ -112,11 +117,11 @@ func (b peersOf) Dial(ctx context.Context, endpoint cluster.Endpoint, options wi
 		attempt = func(pause time.Duration) {
 			switch {
 			case ctx.Err() != nil || b.incarnation != incarnation:
-			case !w.config.rejects && n.blocks(node(b.id), node(to.id)):
+			case !w.config.rejects && n.blocks(me, node(to.id)):
 				w.After(pause, func() { attempt(2 * pause) })
 			default:
-				answer, err := to.accept(b.broker, cmp.Or(options.ClientID, clientIDOf(node(b.id))))
-				w.inProcess(b.broker, n.delay(), func() { done(answer, err) })
+				answer, err := to.accept(b, me, cmp.Or(options.ClientID, clientIDOf(me)))
+				w.inProcess(b, n.delay(), func() { done(answer, err) })
 			}
 		}
 		w.After(n.delay(), func() { attempt(time.Second) })
@@ -128,8 +133,8 @@ func (b peersOf) Dial(ctx context.Context, endpoint cluster.Endpoint, options wi
 }
 
 // accept makes a connection. The kernel does that for a process that is paused, too.
-func (b *broker) accept(from *broker, clientID string) (*connection, error) {
-	n, client, server := b.w.network, node(from.id), node(b.id)
+func (b *broker) accept(from *broker, client node, clientID string) (*connection, error) {
+	n, server := b.w.network, node(b.id)
 	if n.locked && from != b {
 		return nil, kerr.SaslAuthenticationFailed
 	}
@@ -184,8 +189,12 @@ func (c *connection) answered(x *exchange, response kmsg.Response, err error) {
 
 // Do is for loops.
 func (c *connection) Do(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	return c.do(ctx, request, c.Start)
+}
+
+func (c *connection) do(ctx context.Context, request kmsg.Request, start func(kmsg.Request, func(kmsg.Response, error))) (kmsg.Response, error) {
 	answer, err := c.from.await(ctx, func(done func(any, error)) {
-		c.Start(request, func(response kmsg.Response, err error) { done(response, err) })
+		start(request, func(response kmsg.Response, err error) { done(response, err) })
 	})
 	if err != nil {
 		return nil, err

@@ -23,9 +23,9 @@ const messageMaxBytes = 2000
 // steppedConfig has Kafka's settings, with times and sizes that fit a run of some seconds.
 func (b *broker) steppedConfig() streaming.SteppedConfig {
 	w, loops := b.w, b.loops
-	return streaming.SteppedConfig{
+	config := streaming.SteppedConfig{
 		Broker: &keys.Broker{
-			ID: b.id, Rack: b.rack, NewClusterID: "sim", InterBrokerListener: "PLAINTEXT",
+			ID: b.id, Rack: b.rack, NewClusterID: w.id, InterBrokerListener: "PLAINTEXT",
 			Values:                  map[string]string{"min.insync.replicas": strconv.Itoa(w.config.minISR)},
 			AdvertisedListeners:     []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: hostOf(b.id), Port: 9092}},
 			ZooKeeperSessionTimeout: w.config.sessionTimeout, ZooKeeperConnectionTimeout: 5 * time.Second, ZooKeeperRequestMaxBytes: jute.DefaultMaxBuffer,
@@ -64,6 +64,10 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 		OnBound: func() { b.bound = true },
 		Logger:  b.logger(),
 	}
+	if w.sites != nil {
+		w.sites.equip(b, &config)
+	}
+	return config
 }
 
 func (b *broker) replicationConfig() replication.Config {
@@ -104,6 +108,10 @@ func (w *world) topicConfig(topic string) commitlog.LogConfig {
 		if topic == transactional && w.config.keepsDeletions {
 			config.Compaction.DeleteRetentionMs = time.Hour.Milliseconds()
 		}
+	}
+	if s := w.sites; s != nil && topic == transactional && s.deleteRetention > 0 {
+		config.Delete, config.Compact = false, true
+		config.Compaction.MinDirtyRatio, config.Compaction.DeleteRetentionMs = 0.2, s.deleteRetention.Milliseconds()
 	}
 	return config
 }

@@ -213,7 +213,11 @@ func (w *world) trim(p *partitionTruth, rng *rand.Rand) {
 	}
 	p.trimmed += 1 + rng.IntN(bound-p.trimmed)
 	w.Trace("trim", "%v before %d", p, p.trimmed)
-	parts := []replication.DeleteRecordsPart{{TP: p.tp, Before: cluster.Offset(p.trimmed)}}
+	b.deleteRecords(p.tp, p.trimmed)
+}
+
+func (b *broker) deleteRecords(tp cluster.TopicPartition, before int) {
+	parts := []replication.DeleteRecordsPart{{TP: tp, Before: cluster.Offset(before)}}
 	b.step(func() { b.rep.DeleteRecords(parts, 500*time.Millisecond, func([]replication.DeleteRecordsResult) {}) })
 }
 

@@ -26,6 +26,8 @@ var World = engine.World{
 type world struct {
 	*engine.Run
 	config config
+	id     string // the cluster's
+	sites  *sites // nil unless it is one of the two clusters of Standby
 
 	ensemble         *ensemble
 	brokers          []*broker
@@ -163,13 +165,25 @@ func (c *config) drawParts(rng *rand.Rand) {
 }
 
 func newWorld(r *engine.Run) *world {
-	w := &world{Run: r, reports: map[string]time.Duration{}, served: map[cluster.TopicPartition]bool{}}
-	w.config, _ = draw(r.Seed, r.Scale)
+	c, _ := draw(r.Seed, r.Scale)
+	return newCluster(r, "sim", c, nil)
+}
+
+func newCluster(r *engine.Run, id string, c config, of *sites) *world {
+	w := &world{Run: r, config: c, id: id, sites: of, reports: map[string]time.Duration{}, served: map[cluster.TopicPartition]bool{}}
 	w.Trace("config", "%+v", w.config)
 	w.check = newChecker(w)
 	w.network = newNetwork(w)
 	w.ensemble = newEnsemble(w)
 	return w
+}
+
+// Trace names the cluster if there are two.
+func (w *world) Trace(what, format string, args ...any) {
+	if w.sites != nil {
+		format = w.id + ": " + format
+	}
+	w.Run.Trace(what, format, args...)
 }
 
 // live is a run: a time with faults, and a time in which the cluster must recover.
