@@ -54,7 +54,7 @@ func syntheticSlice(batch record.Batch, from cluster.Offset, maxBytes int, minOn
 	return &Slice{first: from, next: batch.NextOffset(), size: len(batch), apart: bytes.NewReader(batch)}
 }
 
-// leaveOutEmpty removes the batches without records from the slice.
+// leaveOutEmpty removes the fillers from the slice. See record.Batch.Filler.
 func (s *Slice) leaveOutEmpty() error {
 	var kept gathered
 	chunk := scanBuffers.Get().(*[]byte)
@@ -65,7 +65,7 @@ func (s *Slice) leaveOutEmpty() error {
 		if err != nil {
 			return err
 		}
-		if header.Count() > 0 {
+		if !header.Filler() {
 			kept.add(position, size)
 		}
 		position += size

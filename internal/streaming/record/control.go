@@ -72,6 +72,10 @@ func BuildMarker(marker Marker, producerID int64, producerEpoch int16, leaderEpo
 // producer gets that id: Apache's begin at zero, and ours follow the clock.
 const GapProducerID int64 = 1 << 48
 
+// Filler reports whether a batch has nothing for a consumer: it has no records, or ends a failover's gap. kafka-go gives
+// each marker to its application, which expects none in a topic without transactions. The header is enough.
+func (b Batch) Filler() bool { return b.Count() == 0 || b.Control() && b.ProducerID() == GapProducerID }
+
 func (m Marker) encode() (key, value []byte) {
 	return binary.BigEndian.AppendUint16([]byte{0, 0}, uint16(m.Type)), binary.BigEndian.AppendUint32([]byte{0, 0}, uint32(m.CoordinatorEpoch))
 }

@@ -60,7 +60,7 @@ func Seal(tail *Tail, state *State, nowMs int64) (batches []byte, err error) {
 	hasGap := len(last) > 0 && last.ProducerID() == record.GapProducerID && last.LeaderEpoch() >= state.Floor
 	if !tail.Internal && !hasGap {
 		next = (next+cluster.Offset(state.Loss.Behind)+2*gapOffsets-1)/gapOffsets*gapOffsets - 1
-		abort(record.GapProducerID, 0, 0) // every client gets past a marker, but not past an empty batch
+		abort(record.GapProducerID, 0, 0) // for Apache's brokers, whose clients could hang at an empty batch
 	}
 	return batches, nil
 }
