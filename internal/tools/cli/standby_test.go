@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
@@ -105,6 +107,20 @@ func (s site) awaitRecordsOf(source site) {
 	s.await("standby status", "It lags by")
 }
 
+// transaction waits for the answer of its coordinator.
+func (s site) transaction(id string) kadm.DescribedTransaction {
+	s.t.Helper()
+	for began := time.Now(); ; s.must(untilNextPoll(s.t.Context())) {
+		all, err := s.client.DescribeTransactions(s.t.Context(), id)
+		if one, found := all[id]; found && !kerr.IsRetriable(one.Err) {
+			return one
+		}
+		if s.t.Log(err); time.Since(began) > time.Minute {
+			s.t.Fatal(all)
+		}
+	}
+}
+
 // expectCommitted compares the offsets and keys of a topic's first partition.
 func (s site) expectCommitted(topic string, want ...string) {
 	s.t.Helper()
@@ -167,11 +183,10 @@ func TestSwitchKeepsOffsetsAndOpenTransactionsAndGoesBack(t *testing.T) {
 	first.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 1})
 	first.expectNoWrites("orders")
 	second.await("group show billing", "orders 0 1 ")
-	open, err := second.client.DescribeTransactions(t.Context(), "till")
-	if err != nil || open["till"].State != "Ongoing" {
-		t.Fatalf("the transaction is %+v, %v", open, err)
+	if open := second.transaction("till"); open.State != "Ongoing" {
+		t.Fatalf("the transaction is %+v", open)
 	}
-	_, _, err = second.application(kgo.TransactionalID("till")).ProducerID(t.Context()) // aborts it
+	_, _, err := second.application(kgo.TransactionalID("till")).ProducerID(t.Context()) // aborts it
 	second.must(err)
 	second.write(second.application(), "orders", "b")
 	second.expectCommitted("orders", "0=a", "4=b")
@@ -218,8 +233,7 @@ func TestFailoverCommitsNoLostTransactionAndReusesNoOffset(t *testing.T) {
 
 	standby.expect("standby failover --yes", "This cluster has taken over.* till .* orders-0 .* ok$")
 	standby.expect("standby status", "in a failover.* till")
-	known, _ := standby.client.DescribeTransactions(t.Context(), "till") // each has its error
-	if known["till"].Err == nil {
+	if known := standby.transaction("till"); !errors.Is(known.Err, kerr.TransactionalIDNotFound) {
 		t.Errorf("the transaction is %+v", known)
 	}
 	standby.write(standby.application(), "orders", "b")
