@@ -20,13 +20,24 @@ var guaranteeChecks = map[string][]string{
 	"all brokers restart":                    {"committed-lost", "no-convergence", "TestARestartNeedsOnlyClusterAction"},
 	"all lose power, and one does not boot":  {"TestRestarts", "TestEveryShortStory", "TestSurvivorsLeadWithoutTheLastInSyncReplica"},
 	"every replica with all records is lost": {"committed-lost", "TestRestarts", "TestEligibleReplicaLeads"},
+
+	"brokers fail on either side":         {"copy-differs", "lag-understated"},
+	"the source loses records or a topic": {"history-mixed", "copy-deleted", "deletion-missed", "TestStandbyKeepsWhatItsSourceLoses"},
+	"a switch, also one that is killed":   {"switch-loses", "switch-doubles", "switch-tears", "both-writable"},
+	"the source is lost":                  {"failover-misses", "failover-commits", "offset-reused"},
 }
 
 func TestEveryGuaranteeIsChecked(t *testing.T) {
 	source := strings.Join(slices.Collect(maps.Values(files(t, ".go"))), "")
-	_, table, _ := strings.Cut(files(t, ".md")[filepath.Join("..", "docs", "guarantees.md")], "--- |\n")
-	table, _, _ = strings.Cut(table, "\n\n")
-	for row := range strings.SplitSeq(table, "\n") {
+	var rows []string
+	for _, rest := range strings.Split(files(t, ".md")[filepath.Join("..", "docs", "guarantees.md")], "\n| failure |")[1:] {
+		table, _, _ := strings.Cut(rest, "\n\n")
+		rows = append(rows, strings.Split(table, "\n")[2:]...)
+	}
+	if len(rows) != len(guaranteeChecks) {
+		t.Errorf("%d rows have %d lists of checks", len(rows), len(guaranteeChecks))
+	}
+	for _, row := range rows {
 		failure, _, _ := strings.Cut(strings.TrimPrefix(row, "| "), " | ")
 		if len(guaranteeChecks[failure]) == 0 {
 			t.Errorf("%q has no check", failure)
