@@ -233,7 +233,11 @@ func TestMoveKeepsProducersAndTransactions(t *testing.T) {
 		if len(aborted) == 0 || err != nil {
 			t.Fatalf("aborted %v: %v", aborted, err)
 		}
-		return fmt.Sprint(aborted, l.Producers().List(), l.epochs.list(), l.TopicID(), allValues(t, l))
+		list := l.Producers().List()
+		for i := range list {
+			list[i].SeenMs = 0 // not stored: it is the time of loading
+		}
+		return fmt.Sprint(aborted, list, l.epochs.list(), l.TopicID(), allValues(t, l))
 	}
 	want := state(l)
 	held, err := l.Read(0, 1000, l.EndOffset(), true)
