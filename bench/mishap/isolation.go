@@ -23,28 +23,24 @@ func (s span) overlaps(others []span) (count int) {
 // isolations returns when the leader of a partition was isolated. A producer with acks=0 may lose the records that
 // it sends to the partition then, and no others.
 func (s *schedule) isolations(history []rig.Event, l *leaders, tp topicPartition) []span {
-	return faultSpans(history, l, tp, func(step rig.Step, leader rig.Server, _ []rig.Server) bool {
-		return s.isolates(step, leader, l.moved(tp))
-	})
+	return faultSpans(history, l, tp, func(step rig.Step, leader rig.Server) bool { return s.isolates(step, leader, l.moved(tp)) })
 }
 
 // unsteady returns when the leader of a partition had a reason to step aside, or was replaced. A producer without
 // idempotence may double the records that are in flight then: exception 2 of docs/guarantees.md.
 func (s *schedule) unsteady(history []rig.Event, l *leaders, tp topicPartition) []span {
-	return append(l.changes(tp), faultSpans(history, l, tp, func(step rig.Step, leader rig.Server, down []rig.Server) bool {
-		return s.replicas > 1 && (slices.Contains(step.Servers, leader) || 2*s.spared(step, down...) <= s.brokers)
+	return append(l.changes(tp), faultSpans(history, l, tp, func(step rig.Step, leader rig.Server) bool {
+		return s.replicas > 1 && (slices.Contains(step.Servers, leader) || 2*s.spared(step) <= s.brokers)
 	})...)
 }
 
 // faultSpans returns the times of the glitches that concern a partition's leader, with the records in flight at both ends.
-func faultSpans(history []rig.Event, l *leaders, tp topicPartition, concerns func(step rig.Step, leader rig.Server, down []rig.Server) bool) (spans []span) {
-	var down []rig.Server
+func faultSpans(history []rig.Event, l *leaders, tp topicPartition, concerns func(rig.Step, rig.Server) bool) (spans []span) {
 	for i, fault := range history {
-		down = downAfter(fault.Step, down)
 		healed := slices.IndexFunc(history[i:], func(e rig.Event) bool {
 			return e.Action == rig.Heal && len(without(fault.Servers, e.Servers...)) == 0
 		})
-		if healed < 0 || !slices.Contains(glitches, fault.Action) || !concerns(fault.Step, l.at(tp, fault.Began), down) {
+		if healed < 0 || !slices.Contains(glitches, fault.Action) || !concerns(fault.Step, l.at(tp, fault.Began)) {
 			continue
 		}
 		until := history[i+healed].Done
@@ -58,10 +54,8 @@ func faultSpans(history []rig.Event, l *leaders, tp topicPartition, concerns fun
 	return spans
 }
 
-// spared returns how many brokers a step leaves alone, apart from some that are down.
-func (s *schedule) spared(step rig.Step, down ...rig.Server) int {
-	return len(without(numbered(rig.Broker, s.brokers), slices.Concat(step.Servers, down)...))
-}
+// spared returns how many brokers a step leaves alone.
+func (s *schedule) spared(step rig.Step) int { return s.brokers - len(brokersIn(step.Servers)) }
 
 // isolates reports whether a glitch cuts a leader off from the majority of the brokers, or silences it so that it is
 // replaced. A leader that only stands still and then continues must lose nothing.

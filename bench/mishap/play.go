@@ -140,7 +140,7 @@ func (p *play) awaitProbe(ctx context.Context) {
 func (p *play) bind(step rig.Step) rig.Step {
 	act := map[rig.Action]func(context.Context) error{
 		burst: func(context.Context) error {
-			p.loads[p.bursting()].burst(step.Servers[0].ID - 1)
+			p.loads[slices.IndexFunc(p.clients, func(c *client) bool { return c.acks != 0 })].burst(step.Servers[0].ID - 1)
 			return nil
 		},
 		narrow: func(ctx context.Context) error {

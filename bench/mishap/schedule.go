@@ -187,35 +187,6 @@ func (s *schedule) necessaryPause() (longest time.Duration) {
 	return longest
 }
 
-// drainPause returns how long the link of a leader needs for the records with acks=1 that a burst has left on it, when the
-// leader is to hand over. No other can take writes before it has them.
-func (s *schedule) drainPause() (longest time.Duration) {
-	if s.clients[s.bursting()].acks != 1 {
-		return 0
-	}
-	const overload = float64(8*burstPadding*time.Second/sendEvery) / (narrowMegabits * 1e6)
-	var narrowed []rig.Server
-	var since time.Duration // the burst's beginning
-	bursts := false
-	for _, step := range s.steps {
-		switch stops := step.Action == rig.Stop && len(without(step.Servers, narrowed...)) < len(step.Servers); {
-		case step.Action == narrow:
-			narrowed = append(narrowed, step.Servers...)
-		case step.Action == burst, step.Action == rig.Settle:
-			bursts, since = step.Action == burst, 0
-		case bursts && (stops || step.Action == handOver && len(narrowed) > 0):
-			longest = max(longest, time.Duration(overload*float64(min(since, burstLength)))-since)
-		}
-		since += step.Wait
-	}
-	return longest
-}
-
-// bursting returns the index of the client that sends the bursts.
-func (s *schedule) bursting() int {
-	return max(slices.IndexFunc(s.clients, func(c *client) bool { return c.acks != 0 }), 0)
-}
-
 // ever reports whether the servers that are down after some step meet a condition.
 func (s *schedule) ever(condition func(down []rig.Server) bool) bool {
 	var down []rig.Server

@@ -238,9 +238,6 @@ func ratePause(s *schedule, c *client, ours, theirs tally) grade {
 	if s.allReplicasDown() && len(s.absent()) > 0 {
 		exception = absentWait
 	}
-	if c.acks == 1 && ours.Moved { // Apache's leader does not wait, and loses those records
-		exception += s.drainPause()
-	}
 	necessary := s.necessaryPause()
 	noise := pauseNoise + c.backoff(necessary)
 	return rate(ours.Pause, necessary+noise, theirs.Pause+noise, exception)

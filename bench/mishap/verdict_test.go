@@ -80,10 +80,6 @@ func TestVerdicts(t *testing.T) {
 		{"uplink", acks1(tally{Pause: 15 * time.Second}), perfect, worse},
 		{"one-does-not-boot", all(tally{Pause: 15 * time.Second}), perfect, excepted},
 		{"one-does-not-boot", all(tally{Pause: time.Minute}), all(tally{Pause: 25 * time.Second}), worse},
-		{"handover", acks1(tally{Pause: 5 * time.Second, Moved: true}), perfect, excepted},
-		{"handover", acks1(tally{Pause: 5400 * time.Millisecond, Moved: true}), perfect, worse},
-		{"handover", acks1(tally{Pause: 4 * time.Second}), perfect, worse},
-		{"freeze-after-burst", acks1(tally{Pause: 8 * time.Second, Moved: true}), perfect, worse},
 
 		// Losses
 		{"uplink", acks1(tally{Lost: 2, LastMoments: 2, Moved: true}), perfect, excepted},
