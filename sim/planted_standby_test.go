@@ -45,16 +45,43 @@ var standbyBugs = []mutant.Bug{
 		Because: "clients ignore the standby's metadata",
 	},
 	{
-		Name:    "a switch is cancelled after the standby has opened",
-		Edits:   always(inPlan+"steps.go", "case !s.Role.IsStandby() || s.Loss != nil:", "case !s.Role.IsStandby() && !planted(BUG) || s.Loss != nil:"),
+		Name:    "a switch does not fence an understudy source",
+		Edits:   when("internal/streaming/standby/takeover.go", "!slices.Equal(a.fenced, view.BrokerIDs())", "false"),
 		Caught:  []string{"both-writable"},
-		Because: "the fence is lifted while clients write to the standby",
+		Because: "both clusters take records",
 	},
 	{
-		Name:    "a switch does not wait for the last records",
-		Edits:   when(inPlan+"steps.go", "p.Committed != end || p.End != end", "false"),
-		Caught:  []string{"switch-loses", "switch-tears"},
+		Name:    "a cancelled switch can continue",
+		Edits:   stmt(inPlan+"steps.go", "s.Role, s.Switching = Following, false", "s.Role = Following"),
+		Test:    "internal/streaming/standby/plan.TestNoOrderOfOrdersOpensBothSides",
+		Because: "a late order opens the standby after the fence was lifted",
+	},
+	{
+		Name: "a copy gives producers other ids",
+		Edits: append(when(inPlan+"copy.go", `compared.Difference != ""`, "false"), stmt(inPlan+"copy.go", "c.note(r.End, r.Asked)",
+			"c.note(r.End, r.Asked)\nfor _, b := range list {\nif b.ProducerID() >= 0 && !b.Transactional() {\n"+
+				"b.SetProducer(b.ProducerID()+1<<30, 0, b.BaseSequence())\nb.RenewCRC()\n}\n}")...),
+		Caught:  []string{"copy-differs"},
+		Because: "a batch that is sent again after a switch is stored twice",
+	},
+	{
+		Name: "a switch does not wait for the last records",
+		Edits: append(when("internal/streaming/standby/takeover.go", "!state.Switching && state.Loss == nil", "false"),
+			always(inPlan+"steps.go", `case p.Stop != "":`, "case planted(BUG):\ncase p.Stop != \"\":")...),
+		Caught:  []string{"switch-loses", "switch-tears", "takeover-refuses"},
 		Because: "acknowledged records stay at the source",
+	},
+	{
+		Name:    "a switch believes one broker of the source",
+		Edits:   when("internal/streaming/standby/source/source.go", "!other.equals(view)", "other == nil"),
+		Test:    "internal/streaming/standby/source.TestABrokerThatWasReplacedIsFoundOut",
+		Because: "a replaced leader names an end before the records that its successor has acknowledged",
+	},
+	{
+		Name:    "a halted standby keeps its epochs",
+		Edits:   stmt("internal/streaming/standby/standby.go", "s.SetFloor(next.Floor)", "if next.Role == plan.Following {\ns.SetFloor(next.Floor)\n}"),
+		Caught:  []string{"takeover-stalls"},
+		Because: "it never takes over",
 	},
 	{
 		Name:    "a failover keeps the transactional ids",
@@ -65,7 +92,7 @@ var standbyBugs = []mutant.Bug{
 	{
 		Name:    "a failover leaves transactions open",
 		Edits:   when(inPlan+"seal.go", "p.TxnFirstOffset != cluster.NoOffset", "false"),
-		Caught:  []string{"takeover-stalls"},
+		Caught:  []string{"failover-hangs"},
 		Because: "readers of committed records get no further",
 	},
 	{
@@ -84,20 +111,21 @@ var standbyBugs = []mutant.Bug{
 
 // standbyProofs are those of the invariants that only this world checks.
 var standbyProofs = map[string]string{
-	"both-writable":      "a switch is cancelled after the standby has opened",
+	"both-writable":      "a switch does not fence an understudy source",
 	"copy-deleted":       "a copy deletes what it has committed",
 	"copy-differs":       "a copy passes over a batch with one record",
 	"deletion-missed":    "a compacted copy may lag for any time",
 	"epoch-below-source": "the floor ignores the source's epochs",
 	"failover-commits":   "a failover keeps the transactional ids",
+	"failover-hangs":     "a failover leaves transactions open",
 	"failover-misses":    "a partition that was complete once has no lag",
 	"history-mixed":      "a copy continues after a difference",
 	"lag-understated":    "a partition that was complete once has no lag",
 	"offset-reused":      "a failover leaves no offsets out",
 	"source-written":     "",
-	"switch-doubles":     "sequences are not checked",
+	"switch-doubles":     "a copy gives producers other ids",
 	"switch-loses":       "a switch does not wait for the last records",
 	"switch-tears":       "a switch does not wait for the last records",
 	"takeover-refuses":   "a failover leaves no offsets out",
-	"takeover-stalls":    "a failover leaves transactions open",
+	"takeover-stalls":    "a halted standby keeps its epochs",
 }

@@ -201,6 +201,7 @@
 //	switch-doubles         ... and stores none of them again
 //	switch-tears           ... and each transaction has one outcome: the one that its producer was told
 //	failover-misses        after a failover, the standby has all records from before the announced time
+//	failover-hangs         ... and opens without an open transaction
 //	failover-commits       ... and commits no transaction that has begun at the source
 //	offset-reused          ... and gives no record an offset that the source has used
 //	takeover-refuses       idempotent producers continue at the standby

@@ -110,8 +110,8 @@ func (w *world) topicConfig(topic string) commitlog.LogConfig {
 		}
 	}
 	if s := w.sites; s != nil && topic == transactional && s.deleteRetention > 0 {
-		config.Delete, config.Compact = false, true
-		config.Compaction.MinDirtyRatio, config.Compaction.DeleteRetentionMs = 0.2, s.deleteRetention.Milliseconds()
+		config.Delete, config.Compact, config.SegmentMs = false, true, 300
+		config.Compaction.MinDirtyRatio, config.Compaction.DeleteRetentionMs = 0.05, s.deleteRetention.Milliseconds()
 	}
 	return config
 }

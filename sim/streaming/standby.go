@@ -55,7 +55,7 @@ type sitesConfig struct {
 }
 
 // shortRetention is a delete.retention.ms that a standby can exceed.
-const shortRetention = 1500 * time.Millisecond
+const shortRetention = 700 * time.Millisecond
 
 const (
 	atSource  = "source " // begins the kind of a fault there
@@ -114,6 +114,7 @@ func drawSites(seed uint64, scale float64) (c sitesConfig, all []engine.Action) 
 	}
 	if c.deleteRetention == shortRetention { // within a cluster, too, a replica that is away for so long misses deletions
 		c.ofStandby.compactsTransactions = false
+		all = append(all, engine.Action{At: between(2*time.Second, 4*time.Second), Kind: "apart", For: between(0, 6*time.Second)})
 	}
 	if c.deleteRetention == shortRetention || rng.IntN(4) == 0 {
 		c.ofSource.brokers, c.ofSource.factor, c.ofSource.minISR = 1, 1, 1

@@ -246,7 +246,7 @@ func (s *sites) roleWritten(w *world) {
 	}
 	if s.state.Role == plan.Active && s.ownFrom > s.openedIn {
 		s.openedIn = s.ownFrom
-		s.checkEpochs()
+		s.checkOpening()
 	}
 	s.checkFence()
 }
@@ -259,11 +259,21 @@ func (s *sites) checkFence() {
 	}
 }
 
-func (s *sites) checkEpochs() {
+func (s *sites) checkOpening() {
 	for _, theirs := range s.source.check.parts {
 		ours := s.standby.check.live[theirs.tp]
-		if ours != nil && ours.state() != nil && theirs.state() != nil && !ours.deleting && ours.state().LeaderEpoch <= theirs.state().LeaderEpoch {
+		if ours == nil || ours.deleting || ours.state() == nil || theirs.state() == nil {
+			continue
+		}
+		if ours.state().LeaderEpoch <= theirs.state().LeaderEpoch {
 			s.Fail("epoch-below-source", "the standby opens %v in epoch %d, and the source has %d", ours, ours.state().LeaderEpoch, theirs.state().LeaderEpoch)
+		}
+		if leader := s.standby.leaderOf(ours.tp); !s.switched() && leader != nil && leader.registered && ours.logOf(leader) != nil {
+			for _, p := range ours.logOf(leader).Producers().List() {
+				if p.TxnFirstOffset != cluster.NoOffset {
+					s.Fail("failover-hangs", "the standby opens %v with a transaction of producer %d from offset %d on", ours, p.ProducerID, p.TxnFirstOffset)
+				}
+			}
 		}
 	}
 }

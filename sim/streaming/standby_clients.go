@@ -71,7 +71,9 @@ func (s *sites) call(ctx context.Context, me node, to *broker, timeout time.Dura
 				return
 			}
 			if err == nil && answered != nil {
-				answered(response)
+				if answered(response); s.OneIn(12) { // so that a takeover finds batches that are sent again
+					return
+				}
 			}
 			reply(served{response, err})
 		})
@@ -125,19 +127,19 @@ func (c *writer) ask(tp cluster.TopicPartition, build func() kmsg.Request) (kmsg
 	}
 }
 
-// produce stores a batch with one record for each name.
+// produce stores a batch with one record for each name. The first has a new key, and the others delete earlier ones.
 func (c *writer) produce(tp cluster.TopicPartition, names ...string) error {
 	options := record.DefaultOptions()
 	options.ProducerID, options.ProducerEpoch, options.BaseSequence, options.Transactional = c.producer.ID, c.producer.Epoch, c.sequences[tp], c.id != nil
-	key := c.Rand.IntN(4 * rows)
+	key := len(c.deals)
 	_, err := c.ask(tp, func() kmsg.Request {
 		builder := record.NewBuilder(options)
 		for i, name := range names {
 			value := []byte("content")
-			if deletes(int(options.BaseSequence) + i) {
+			if i > 0 {
 				value = nil
 			}
-			builder.Append(c.clock().UnixMilli(), fmt.Append(nil, key+i), value, record.Header{Value: []byte(name)})
+			builder.Append(c.clock().UnixMilli(), fmt.Append(nil, key-4*i), value, record.Header{Value: []byte(name)})
 		}
 		batch, err := builder.Build()
 		if err != nil {

@@ -113,7 +113,8 @@ func (s *sites) switchOver(ctx context.Context, timeout time.Duration) {
 	}
 	advance := plan.Order{Action: plan.Advance, Switch: answer.State.Switch}
 	s.setFence(ctx, true)
-	if _, ok = s.order(ctx, timeout, advance); ok || s.giveUp(ctx, advance.Switch).HasDone(&advance) {
+	_, ok = s.order(ctx, timeout, advance)
+	if ok && !s.OneIn(3) || s.sleep(ctx, 300*time.Millisecond) && s.giveUp(ctx, advance.Switch).HasDone(&advance) { // or its answer is lost
 		s.redirect(ctx)
 	}
 }
