@@ -73,6 +73,9 @@ func (m *Manager) running() time.Duration { return time.Duration(m.now()) - m.Pa
 
 // holds reports whether later batches still have to wait for this one.
 func (r *refusedBatch) holds(tp cluster.TopicPartition, image *metadata.Image, now time.Duration) bool {
+	if errors.Is(r.cause, ErrClosed) { // the source may have stored the batch
+		return now < r.at+shortRefusal
+	}
 	state, known := image.Partition(tp)
 	sameEpoch := known && r.topicID == image.TopicID(tp.Topic) && r.leaderEpoch == state.LeaderEpoch
 	return now < r.at+shortRefusal || sameEpoch && now < r.at+longRefusal && r.heldBack < heldBackMax

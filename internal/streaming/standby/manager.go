@@ -289,12 +289,17 @@ func (m *manager) status(ctx context.Context) (*plan.Status, error) {
 	}
 	atMs := m.runner.Now().UnixMilli()
 	survey := m.survey(ctx, m.state.Load(), view)
+	image := m.Metadata.Image()
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	status := plan.Summarise(survey, func(topic string) plan.Known {
 		known := plan.Known{CompleteMs: m.complete[topic], Gone: view != nil && view.Topics[topic] == nil}
-		if note := notes[topic]; note != nil {
+		here := image.Topic(topic) != nil
+		if !here { // it may have been deleted for a new copy
+			known.CompleteMs = 0
+		}
+		if note := notes[topic]; note != nil && (here || note.CompleteMs < note.BeganMs) { // then the source had no such topic
 			known.CompleteMs = max(known.CompleteMs, note.CompleteMs)
 		}
 		return known

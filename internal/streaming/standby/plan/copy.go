@@ -242,7 +242,9 @@ func (c *Copy) Start(committed cluster.Offset) cluster.Offset {
 
 // Report fills in what the copy knows. answered is when the source's leader was last asked with success.
 func (c *Copy) Report(p *Partition, answered, now time.Time) {
-	c.reach(p.Committed)
+	if c.joined { // otherwise the offsets may be those of a failover's gap
+		c.reach(p.Committed)
+	}
 	hasAll := c.measured != cluster.NoOffset && max(c.sourceEnd, c.measured) <= p.Committed
 	if c.joined && c.end == p.End && hasAll && answered.After(c.complete) {
 		c.complete = answered

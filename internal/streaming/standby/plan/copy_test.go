@@ -160,6 +160,17 @@ func TestANewLeadersHighWatermarkProvesNothing(t *testing.T) {
 	}
 }
 
+func TestTheGapOfAFailoverCompletesNothing(t *testing.T) {
+	c := copyOf(t, "abc")
+	c.now = c.now.Add(time.Second)
+	_, err := c.Take(&Response{From: 3, End: 9, Asked: c.now, Now: c.now}, &c.log)
+	must.NoError(t, err)
+	c.Interrupt()
+	if c.log.Committed, c.log.End = gapOffsets, gapOffsets; c.report().LagMs != 1000 {
+		t.Errorf("the lag is %d ms", c.report().LagMs)
+	}
+}
+
 func TestACopyBeginsAgainAtTheSourcesStart(t *testing.T) {
 	c := copyOf(t, "abc")
 	if next := c.OutOfRange(3, 7, 9, &c.log); next != 7 || !c.SkippedTo(3, 7) || c.Skipped != 4 {
