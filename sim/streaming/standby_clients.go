@@ -89,7 +89,7 @@ func (s *sites) call(ctx context.Context, me node, to *broker, timeout time.Dura
 	return response, err
 }
 
-var errNoTopic = errors.New("there is no such partition")
+var errNoTopic = errors.New("there is no such partition") // the operator may fail over in the middle of a new copy
 
 // ask sends a request to a partition's leader until it succeeds, or cannot. Some attempts go to the other cluster.
 func (c *writer) ask(tp cluster.TopicPartition, build func() kmsg.Request) (kmsg.Response, error) {
@@ -98,7 +98,7 @@ func (c *writer) ask(tp cluster.TopicPartition, build func() kmsg.Request) (kmsg
 		if c.at == c.standby {
 			site = c.standby
 		}
-		if p := site.check.live[tp]; p == nil || p.deleting {
+		if p := site.check.live[tp]; p == nil || p.deleting || c.id != nil && site.check.live[cluster.TopicPartition{Topic: transactional}] == nil {
 			return nil, errNoTopic
 		}
 		if c.id == nil && c.OneIn(8) && (site == c.source || c.state.Loss == nil) { // a failover does not fence the source
