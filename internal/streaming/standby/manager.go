@@ -192,7 +192,7 @@ func (m *manager) storeProgress(ctx context.Context, status *plan.Status) {
 	}
 	m.changeNotes(ctx, topics, func(i int, note *plan.Note) *plan.Note {
 		if note != nil {
-			note.CompleteMs = max(note.CompleteMs, times[i])
+			note.CompleteMs, note.Young = max(note.CompleteMs, times[i]), false
 		}
 		return note
 	})
@@ -299,7 +299,7 @@ func (m *manager) status(ctx context.Context) (*plan.Status, error) {
 		if !here { // it may have been deleted for a new copy
 			known.CompleteMs = 0
 		}
-		if note := notes[topic]; note != nil && (here || note.CompleteMs < note.BeganMs) { // then the source had no such topic
+		if note := notes[topic]; note != nil && (here || note.Young) {
 			known.CompleteMs = max(known.CompleteMs, note.CompleteMs)
 		}
 		return known

@@ -108,7 +108,7 @@ func (m *manager) create(ctx context.Context, state *plan.State, view *source.Vi
 	noted := m.changeNotes(ctx, names, func(i int, _ *plan.Note) *plan.Note {
 		note := &plan.Note{SinceMs: state.SinceMs, SourceID: view.Topics[names[i]].ID, BeganMs: m.runner.Now().UnixMilli()}
 		if before != nil && before.Topics[names[i]] == nil { // it had no records then
-			note.CompleteMs = before.Asked.UnixMilli()
+			note.CompleteMs, note.Young = before.Asked.UnixMilli(), true
 		}
 		return note
 	})

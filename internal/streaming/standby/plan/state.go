@@ -112,6 +112,7 @@ type Note struct {
 	BeganMs  int64           `json:"began_ms"`  // of its first copy
 	// CompleteMs is a time at which all partitions had all records; 0: never. It may be older than the latest such time.
 	CompleteMs int64           `json:"complete_ms"`
+	Young      bool            `json:"young,omitempty"` // the source had no such topic at CompleteMs
 	Stops      map[int32]Stop  `json:"stops,omitempty"`
 	Skipped    map[int32]int64 `json:"skipped,omitempty"` // offsets that the source deleted before they were copied
 }
