@@ -57,11 +57,6 @@ func (n *Network) Distance(ctx context.Context, nodes fleet.Nodes, delay time.Du
 	return end, nil
 }
 
-type packet struct {
-	bytes []byte
-	due   time.Time
-}
-
 func depart(device *os.File, travelling chan<- packet, delay time.Duration, loss float64) {
 	defer close(travelling)
 	for {

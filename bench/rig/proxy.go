@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"understudy/internal/tools/fleet"
@@ -13,7 +14,8 @@ import (
 type Proxy struct {
 	Addr   string
 	server string
-	stop   func()
+	delay  time.Duration // in each direction
+	stop   func()        // nil before it listens
 }
 
 // StartProxy starts a proxy that all machines reach. It ends with the context.
@@ -24,11 +26,18 @@ func (n *Network) StartProxy(ctx context.Context, server *fleet.Node) (*Proxy, e
 
 // Restart closes all connections, and refuses new ones for a time.
 func (p *Proxy) Restart(ctx context.Context, away time.Duration) error {
-	p.stop()
+	p.Shut()
 	if err := fleet.Sleep(ctx, away); err != nil {
 		return err
 	}
 	return p.listen(ctx)
+}
+
+// Shut closes all connections, and refuses new ones.
+func (p *Proxy) Shut() {
+	if p.stop != nil {
+		p.stop()
+	}
 }
 
 func (p *Proxy) listen(ctx context.Context) error {
@@ -36,21 +45,24 @@ func (p *Proxy) listen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, p.stop = context.WithCancel(ctx)
-	p.Addr = listener.Addr().String()
+	ctx, cancel := context.WithCancel(ctx)
+	p.Addr, p.stop = listener.Addr().String(), func() {
+		cancel()
+		listener.Close() // the port is free when Shut returns
+	}
 	context.AfterFunc(ctx, func() { listener.Close() })
-	go func() {
+	go func(server string) {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			go p.pass(ctx, client)
+			go p.pass(ctx, client, server)
 		}
-	}()
+	}(p.server)
 	return nil
 }
 
 // pass copies in both directions until one side, or the context, ends.
-func (p *Proxy) pass(ctx context.Context, client net.Conn) {
+func (p *Proxy) pass(ctx context.Context, client net.Conn, address string) {
 	defer client.Close()
-	server, err := net.Dial("tcp", p.server)
+	server, err := net.Dial("tcp", address)
 	if err != nil {
 		return
 	}
@@ -59,9 +71,36 @@ func (p *Proxy) pass(ctx context.Context, client net.Conn) {
 	defer end()
 	for to, from := range map[net.Conn]net.Conn{client: server, server: client} {
 		go func() {
-			_, _ = io.Copy(to, from) // an error ends the connection, too
+			p.forward(to, from)
 			end()
 		}()
 	}
 	<-ctx.Done()
+}
+
+// forward returns at the first error.
+func (p *Proxy) forward(to, from net.Conn) {
+	if p.delay == 0 {
+		_, _ = io.Copy(to, from)
+		return
+	}
+	travelling := make(chan packet, 1<<10)
+	go func() {
+		defer close(travelling)
+		buffer := make([]byte, 64<<10)
+		for length, err := from.Read(buffer); err == nil; length, err = from.Read(buffer) {
+			travelling <- packet{slices.Clone(buffer[:length]), time.Now().Add(p.delay)}
+		}
+	}()
+	for next := range travelling {
+		time.Sleep(time.Until(next.due))
+		if _, err := to.Write(next.bytes); err != nil {
+			from.Close()
+		}
+	}
+}
+
+type packet struct {
+	bytes []byte
+	due   time.Time
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -73,4 +74,16 @@ log.cleaner.dedupe.buffer.size=4194304
 		}
 	}
 	return nodes, strings.Join(brokers, ",")
+}
+
+// Kafka4Brokers runs brokers that have the keys of KRaft, and a formatted directory.
+func Kafka4Brokers(t testing.TB) *fleet.Program {
+	t.Helper()
+	dir := jars(t, Kafka4)
+	program := ApacheFrom(dir, dir, filepath.Join(dir, "log4j.properties"))
+	command := program.Command
+	program.Command = func(role, config string) []string {
+		return slices.Insert(command(role, config), 1, "-Dlog4j.configurationFile="+filepath.Join(dir, "log4j2.properties"))
+	}
+	return program
 }
