@@ -36,6 +36,10 @@ var (
 	Connect = Set{"connect", []string{
 		"org.apache.kafka:connect-runtime:3.9.2", "org.apache.kafka:connect-file:3.9.2", "org.slf4j:slf4j-reload4j:1.7.36", "ch.qos.reload4j:reload4j:1.2.25",
 	}}
+	// MirrorMaker is MirrorMaker 2.
+	MirrorMaker = Set{"mirrormaker", []string{
+		"org.apache.kafka:connect-mirror:3.9.2", "org.apache.kafka:connect-runtime:3.9.2", "org.slf4j:slf4j-reload4j:1.7.36", "ch.qos.reload4j:reload4j:1.2.25",
+	}}
 	// ZooKeeper39 is the server and zkCli.
 	ZooKeeper39 = Set{"zookeeper39", []string{
 		"org.apache.zookeeper:zookeeper:3.9.5", "org.xerial.snappy:snappy-java:1.1.10.7", "io.dropwizard.metrics:metrics-core:4.1.12.1",
