@@ -72,6 +72,9 @@ func BuildMarker(marker Marker, producerID int64, producerEpoch int16, leaderEpo
 // producer gets that id: Apache's begin at zero, and ours follow the clock.
 const GapProducerID int64 = 1 << 48
 
+// GapOffsets is the least that a failover leaves out. New records begin at a multiple of it, which people recognise.
+const GapOffsets = 1_000_000_000
+
 // Filler reports whether a batch has nothing for a consumer: it has no records, or ends a failover's gap. kafka-go gives
 // each marker to its application, which expects none in a topic without transactions. The header is enough.
 func (b Batch) Filler() bool { return b.Count() == 0 || b.Control() && b.ProducerID() == GapProducerID }

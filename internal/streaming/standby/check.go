@@ -238,7 +238,7 @@ func (r *review) checkBrokers(ctx context.Context) {
 		}
 	}
 	if len(lacking) > 0 {
-		r.hinder("The source has share groups or streams groups, which understudy lacks: %s.", some(lacking))
+		r.hinder("The source has share groups or streams groups, which understudy lacks: %s. Delete them there.", some(lacking))
 	}
 	if len(slices.Concat(groups...)) > 0 && r.view.Topics[cluster.OffsetsTopic] == nil && r.stillHides(ctx) {
 		r.refuse("The source has groups, but hides %s. Their members and offsets could not follow.", cluster.OffsetsTopic)

@@ -309,7 +309,7 @@ func (m *manager) status(ctx context.Context) (*plan.Status, error) {
 		m.complete[t.Name] = t.CompleteMs
 	}
 	if failure := m.failure.Load(); failure != nil {
-		status.Problems = append(status.Problems, fmt.Sprintf("%s: %v.", plan.Silent, *failure))
+		status.Problems = append(status.Problems, fmt.Sprintf("The source does not answer: %v.", *failure))
 	} else {
 		status.Problems = append(status.Problems, slices.Concat(m.problems[:]...)...)
 	}

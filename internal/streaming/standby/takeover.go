@@ -49,7 +49,7 @@ func (m *manager) mirrorNow(ctx context.Context) ([]string, error) {
 	}
 	view, err := m.source.Refresh(ctx)
 	if err != nil {
-		return []string{fmt.Sprintf("%s: %v.", plan.Silent, err)}, nil
+		return []string{fmt.Sprintf("The source does not answer: %v.", err)}, nil
 	}
 	return m.mirror(ctx, state, view, true), nil
 }
@@ -284,6 +284,7 @@ func (m *manager) listTorn(ctx context.Context, loss *plan.Loss) error {
 		for _, found := range answer.Transactions {
 			x := cmp.Or(byProducer[found.ProducerID], &plan.Transaction{ProducerID: found.ProducerID})
 			x.Open, x.Ended = append(x.Open, found.Open...), append(x.Ended, found.Ended...)
+			x.More += max(len(x.Open)-listedMax, 0) + max(len(x.Ended)-listedMax, 0)
 			x.Open, x.Ended = x.Open[:min(len(x.Open), listedMax)], x.Ended[:min(len(x.Ended), listedMax)]
 			byProducer[found.ProducerID] = x
 		}

@@ -203,9 +203,9 @@ func (s *standby) showLoss(loss *plan.Loss) {
 	s.say("%d producer%s may have a torn transaction, which is visible in only some of its partitions:", loss.TornCount, admin.Plural(loss.TornCount))
 	rows := make([][]string, len(loss.Torn))
 	for i, x := range loss.Torn {
-		rows[i] = []string{cmp.Or(x.ID, "-"), fmt.Sprint(x.ProducerID), cmp.Or(strings.Join(x.Open, ","), "-"), cmp.Or(strings.Join(x.Ended, ","), "-")}
+		rows[i] = []string{cmp.Or(x.ID, "-"), fmt.Sprint(x.ProducerID), cmp.Or(strings.Join(x.Open, ","), "-"), cmp.Or(strings.Join(x.Ended, ","), "-"), fmt.Sprint(x.More)}
 	}
-	table(s.out, strings.Fields("TRANSACTIONAL-ID PRODUCER-ID ABORTED-IN RECENTLY-ENDED-IN"), rows)
+	table(s.out, strings.Fields("TRANSACTIONAL-ID PRODUCER-ID ABORTED-IN RECENTLY-ENDED-IN MORE-PARTITIONS"), rows)
 	if more := loss.TornCount - len(loss.Torn); more > 0 {
 		s.say("There are %d more.", more)
 	}

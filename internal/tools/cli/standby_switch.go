@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -222,7 +221,7 @@ func (s *standby) failover(ctx context.Context, yes bool) error {
 		s.sayEach("Problem: ", status.Obstacles())
 		s.showLoss(answer.Loss)
 		consequence := "A failover cannot be undone."
-		if !slices.ContainsFunc(status.Problems, func(p string) bool { return strings.HasPrefix(p, plan.Silent) }) {
+		if len(status.Obstacles()) == 0 {
 			consequence += ` The source seems to run, and stays open; "understudy standby switch" would lose nothing.`
 		}
 		if err := s.confirm(ctx, yes, consequence); err != nil {

@@ -250,6 +250,22 @@ func TestFailoverCommitsNoLostTransactionAndReusesNoOffset(t *testing.T) {
 	source.expectCommitted("orders", "0=a", "2000000000=b")
 }
 
+func TestAnOffsetFromBeforeAFailoverOutlastsRetention(t *testing.T) {
+	source, standby := newSite(t, 1), newSite(t, 1)
+	source.topic("quiet", 3, []int32{1})
+	standby.follow(source, "")
+	standby.expect("standby failover --yes", " ok$")
+	_, err := standby.client.DeleteRecords(t.Context(), kadm.Offsets{"quiet": {0: {Topic: "quiet", At: -1}}})
+	standby.must(err)
+	standby.write(standby.application(), "quiet", "new")
+	consumer := standby.application(kgo.ConsumeResetOffset(kgo.NoResetOffset()),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"quiet": {0: kgo.NewOffset().At(3)}}))
+	fetches := consumer.PollRecords(t.Context(), 1)
+	if records := fetches.Records(); len(records) != 1 || records[0].Offset != 2_000_000_000 {
+		t.Errorf("the consumer gets %v, %v", records, fetches.Err())
+	}
+}
+
 func TestStandbyKeepsWhatItsSourceLoses(t *testing.T) {
 	longtest.Slow(t)
 	source, standby := newSite(t, 1), newSite(t, 1)

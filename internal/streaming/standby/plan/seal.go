@@ -17,8 +17,7 @@ import (
 //
 // What is missing follows from the log alone, so the next leader can finish it.
 
-// gapOffsets is the least that is left out. New records begin at a multiple of it, which people recognise.
-const gapOffsets = 1_000_000_000
+const gapOffsets = record.GapOffsets
 
 // Tail is the end of a log that is to be sealed.
 type Tail struct {

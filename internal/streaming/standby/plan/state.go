@@ -85,6 +85,7 @@ type Transaction struct {
 	ProducerID int64    `json:"producer_id"`
 	Open       []string `json:"open,omitempty"`  // partitions in which the failover aborts it
 	Ended      []string `json:"ended,omitempty"` // partitions that got a marker while others may have lagged
+	More       int      `json:"more,omitempty"`  // partitions that these lists leave out
 }
 
 const stateFormat = 1

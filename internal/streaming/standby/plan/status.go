@@ -17,9 +17,6 @@ type Status struct {
 	Problems   []string      `json:"problems"` // with the source, settings, ACLs or quotas
 }
 
-// Silent begins the problem of a source that cannot be reached.
-const Silent = "The source does not answer"
-
 // TopicStatus is a part of a Status. Offsets stand for records, although compaction leaves some out.
 type TopicStatus struct {
 	Name       string   `json:"name"`
