@@ -45,7 +45,7 @@ func newStage(t *testing.T) *stage {
 			wire.TellID(request.Body.(*kmsg.ApiVersionsRequest), response, id)
 		}
 		for _, api := range s.server.APIs() {
-			response.ApiKeys = append(response.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: api.Key, MInVersion: api.Min, MaxVersion: api.Max})
+			response.ApiKeys = append(response.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: api.Key, MinVersion: api.Min, MaxVersion: api.Max})
 		}
 		request.Reply(response)
 	})
