@@ -12,6 +12,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/replication"
+	"understudy/internal/streaming/standby"
 	"understudy/internal/streaming/wire"
 )
 
@@ -29,7 +30,7 @@ func realHandlers(
 	server, keys := wire.NewServer(wire.ServerOptions{}), config.DefaultBroker()
 	api.Serve(server, &api.Parts{
 		ID: c.Self, Config: keys, Logger: c.Logger, Runner: background.New(), Running: ctx,
-		Metadata: names, Logs: c.Logs, Replicas: m, Fetches: sessions,
+		Metadata: names, Logs: c.Logs, Replicas: m, Fetches: sessions, Standby: (*standby.Standby)(nil),
 		Authorizer: access.Everybody{}, Quotas: api.NewQuotas(keys), Mode: api.Mode{Senders: registered{}},
 	})
 	return server
