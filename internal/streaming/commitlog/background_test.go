@@ -58,6 +58,7 @@ func TestADirectoryThatHangsStopsNoWorkInAnother(t *testing.T) {
 				}), "/a")
 				config.Dirs, config.Compact, config.Periods.RetentionCheck = []string{"/a", "/b"}, true, time.Second
 				m := openManager(t, config)
+				synctest.Wait() // the cleaner pauses; a flush that waits for its lock would stop the clock
 				giveWork(t, m, "/a")
 				if time.Sleep(stalledAfter / 2); !hung.Load() {
 					t.Fatal("nothing hangs")

@@ -199,6 +199,7 @@ func TestSwitchKeepsOffsetsAndOpenTransactionsAndGoesBack(t *testing.T) {
 }
 
 func TestFailedSwitchLiftsItsFence(t *testing.T) {
+	longtest.Slow(t) // it needs sh
 	source, standby := newSite(t, 1), newSite(t, 1)
 	source.topic("orders", 1, []int32{1})
 	standby.follow(source, "")

@@ -17,6 +17,7 @@ import (
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/broker/upgrade"
 	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/standby"
 	"understudy/internal/streaming/wire"
 )
 
@@ -111,6 +112,7 @@ func bare(t *testing.T) *Handlers {
 	return &Handlers{node: &node{
 		id: 1, config: &config.Broker{InterBrokerListener: "PLAINTEXT"}, metadata: metadata.New(), logger: slog.New(slog.DiscardHandler),
 		runner: background.New(), running: t.Context(), authorizer: access.Everybody{}, sizes: knownSizes{}, kafka4: new(upgrade.Notes),
+		standby: (*standby.Standby)(nil),
 	}}
 }
 
