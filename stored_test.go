@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/logtest"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
@@ -33,7 +34,7 @@ func fill(t *testing.T, config Config, replicas int16, settings map[string]*stri
 // expectStart starts and stops a cluster. Its error, or "ready" and its warnings, must contain a text.
 func expectStart(t *testing.T, config Config, want string) {
 	t.Helper()
-	var log strings.Builder
+	var log logtest.Buffer
 	config.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	cluster, err := Start(t.Context(), config)
 	got := "ready"

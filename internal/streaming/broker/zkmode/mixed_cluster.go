@@ -146,7 +146,7 @@ func (m *MixedCluster) readRegistrations() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.reading = false
-	if err != nil && !m.mu.failing {
+	if err != nil && !m.mu.failing && m.Running.Err() == nil {
 		m.Logger.Warn("cannot read which brokers run Apache Kafka; clients have to do without the protocols of Kafka 4", "error", err)
 	}
 	if m.mu.failing = err != nil; m.mu.failing {
