@@ -211,17 +211,8 @@ func measureClients(ctx context.Context, r *run, f fault, c cast, short []string
 	if _, err := admin.CreateTopic(ctx, clientsPartitions, 3, map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}, clientsTopic); err != nil {
 		return err
 	}
-	running, stop := context.WithCancel(ctx)
-	var wait sync.WaitGroup
-	defer wait.Wait()
+	stop := startClients(ctx, clients, t.Bootstrap())
 	defer stop()
-	for _, client := range clients {
-		wait.Go(func() {
-			if err := client.run(running, t.Bootstrap(), client.tick); err != nil && running.Err() == nil {
-				fmt.Fprintf(os.Stderr, "%s ended: %v\n", client.name, err)
-			}
-		})
-	}
 	_, err = t.rounds(ctx, c.count, func(ctx context.Context) error { return clientsRound(ctx, t, f, admin, clients) })
 	fmt.Printf("  %s\n", c.title)
 	for _, client := range clients {
@@ -294,4 +285,21 @@ func ledBy(ctx context.Context, admin *kadm.Client, node *fleet.Node) (int32, er
 		}
 	}
 	return 0, fmt.Errorf("%s leads no partition of %s", node.Name, clientsTopic)
+}
+
+// startClients runs the clients until stop, which waits for their end.
+func startClients(ctx context.Context, clients []*watchedClient, bootstrap []string) (stop func()) {
+	running, cancel := context.WithCancel(ctx)
+	var wait sync.WaitGroup
+	for _, client := range clients {
+		wait.Go(func() {
+			if err := client.run(running, bootstrap, client.tick); err != nil && running.Err() == nil {
+				fmt.Fprintf(os.Stderr, "%s ended: %v\n", client.name, err)
+			}
+		})
+	}
+	return func() {
+		cancel()
+		wait.Wait()
+	}
 }

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,17 +37,7 @@ func standbyCommand() *cobra.Command {
 	names := slices.Sorted(maps.Keys(rows))
 	cmd := benchmark("standby", "Measure a standby: its cost, its lag, and a switch", &s.runOptions, func(ctx context.Context, r *run) error {
 		s.run = r
-		for _, name := range s.only {
-			if rows[name] == nil {
-				return fmt.Errorf("--only %s: choose among %s", name, strings.Join(names, ", "))
-			}
-			bounded, cancel := context.WithTimeout(ctx, 10*time.Minute)
-			err := rows[name](bounded)
-			if cancel(); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-		}
-		return nil
+		return measureRows(ctx, rows, s.only)
 	})
 	cmd.Flags().StringSliceVar(&s.only, "only", names, "what to measure; cost and clients need java and mvn")
 	cmd.Flags().Int64Var(&s.volume, "volume", 512, "MiB of record values per measurement of the cost")
@@ -341,17 +330,8 @@ func (s *standbyRun) moveClients(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		running, stop := context.WithCancel(ctx)
-		var wait sync.WaitGroup
-		defer wait.Wait()
+		stop := startClients(ctx, clients, sites.Clients.Addrs())
 		defer stop()
-		for _, client := range clients {
-			wait.Go(func() {
-				if err := client.run(running, sites.Clients.Addrs(), client.tick); err != nil && running.Err() == nil {
-					fmt.Fprintf(os.Stderr, "%s ended: %v\n", client.name, err)
-				}
-			})
-		}
 		return pausesInSwitch(ctx, sites, clients)
 	})
 }

@@ -38,17 +38,7 @@ func tierCommand() *cobra.Command {
 	cmd := benchmark("tier", "Measure tiered storage", &t.runOptions, func(ctx context.Context, r *run) error {
 		t.run = r
 		fmt.Printf("%d MiB in records of 1 KiB, fetches of 1 MiB per partition; the store's files are in the page cache; median of %d\n", t.volume, t.repeat)
-		for _, name := range t.only {
-			if rows[name] == nil {
-				return fmt.Errorf("--only %s: choose among %s", name, strings.Join(names, ", "))
-			}
-			bounded, cancel := context.WithTimeout(ctx, 10*time.Minute)
-			err := rows[name](bounded)
-			if cancel(); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-		}
-		return nil
+		return measureRows(ctx, rows, t.only)
 	})
 	cmd.Flags().StringSliceVar(&t.only, "only", names, "what to measure")
 	cmd.Flags().Int64Var(&t.volume, "volume", 1024, "MiB of record values per measurement")
@@ -164,4 +154,19 @@ func (s *topicStream) tier(ctx context.Context, localShare float64) error {
 		}
 		return errors.Join(startErr, endErr, starts.Error(), ends.Error())
 	})
+}
+
+// measureRows measures the rows that --only names, one after the other.
+func measureRows(ctx context.Context, rows map[string]func(context.Context) error, only []string) error {
+	for _, name := range only {
+		if rows[name] == nil {
+			return fmt.Errorf("--only %s: choose among %s", name, strings.Join(slices.Sorted(maps.Keys(rows)), ", "))
+		}
+		bounded, cancel := context.WithTimeout(ctx, 10*time.Minute)
+		err := rows[name](bounded)
+		if cancel(); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
 }

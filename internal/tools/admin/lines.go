@@ -32,7 +32,7 @@ func DialLines(addresses []string) *Lines {
 	ctx, cancel := context.WithTimeout(context.Background(), firstDialWait)
 	defer cancel()
 	lines.each(func(address string, c *listening, _ func(net.Conn)) {
-		c.Conn, _ = new(net.Dialer).DialContext(ctx, "tcp", address) // nil stands for the error
+		c.Conn, _ = new(net.Dialer).DialContext(ctx, "tcp", address) // after an error, Conn is nil
 	})
 	return lines
 }
