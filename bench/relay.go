@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log"
 	"net"
 	"slices"
 	"strconv"
@@ -46,7 +47,10 @@ func relayCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			numbers := make([]int, len(args)-1)
 			for i, arg := range args[1:] {
-				numbers[i], _ = strconv.Atoi(arg)
+				var err error
+				if numbers[i], err = strconv.Atoi(arg); err != nil {
+					return err
+				}
 			}
 			r := &relay{partitions: numbers[0], ports: numbers[2:], stored: map[net.Conn]int{}}
 			return r.run(cmd.Context(), args[0], numbers[1])
@@ -165,7 +169,9 @@ func (r *relay) write(frame []byte) (relayed, error) {
 	}
 	return relayed{frame: frame, response: responseFrame(frame, response), readAgain: func() {
 		for i, part := range topic.Partitions {
-			_, _ = r.files[part.Partition].ReadAt(part.Records, starts[i]) // the frame has the same bytes
+			if _, err := r.files[part.Partition].ReadAt(part.Records, starts[i]); err != nil { // the frame has the same bytes
+				log.Fatal(err) // without the read, the floor would look cheaper
+			}
 		}
 	}}, nil
 }
