@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,10 +46,7 @@ host in $COORDINATOR_HOST and its port for clients in $COORDINATOR_PORT:
 				if err := checkVariables(variables); err != nil {
 					return err
 				}
-				restarting := exec.CommandContext(ctx, "sh", "-c", command)
-				restarting.Env = append(os.Environ(), variables...)
-				restarting.Stdout, restarting.Stderr = cmd.ErrOrStderr(), cmd.ErrOrStderr()
-				return restarting.Run()
+				return runInShell(ctx, cmd.ErrOrStderr(), command, variables...)
 			}
 			if ensemble {
 				return t.rollEnsemble(cmd, r.pace, run)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"slices"
 	"time"
@@ -189,9 +188,7 @@ func (s *standby) execute(ctx context.Context, flag, command string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.limit)
 	defer cancel()
-	running := exec.CommandContext(ctx, "sh", "-c", command)
-	running.Stdout, running.Stderr = os.Stderr, os.Stderr
-	if err := running.Run(); err != nil {
+	if err := runInShell(ctx, os.Stderr, command); err != nil {
 		return fmt.Errorf("the command of %s has failed: %w", flag, err) // its text may have a password
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"os/signal"
 	"slices"
 	"strings"
@@ -215,10 +214,7 @@ func (t *takeover) execute(ctx context.Context, command string) error {
 	defer cancel()
 	return t.onAll(func(address string) error {
 		host, port, _ := net.SplitHostPort(address) // it was reached
-		running := exec.CommandContext(ctx, "sh", "-c", command)
-		running.Env = append(os.Environ(), "COORDINATOR_HOST="+host, "COORDINATOR_PORT="+port)
-		running.Stdout, running.Stderr = os.Stderr, os.Stderr
-		if err := running.Run(); err != nil {
+		if err := runInShell(ctx, os.Stderr, command, "COORDINATOR_HOST="+host, "COORDINATOR_PORT="+port); err != nil {
 			return fmt.Errorf("%s: %w", command, err)
 		}
 		return nil
