@@ -51,6 +51,7 @@ type conn struct {
 	essential bool           // between brokers: it does not wait for memory, which clients may use up
 	origin    *access.Origin // of the next request; owned by the reader
 	alone     bool           // see Request.Alone; owned by the reader
+	cautious  bool           // see window.go; owned by the reader
 	bare      bool           // see bare.go; owned by the reader
 	incoming  incoming       // the socket as the reader uses it
 	outgoing  transfer       // the writer's current transfer
@@ -76,6 +77,7 @@ type conn struct {
 		queue    []*Request // requests whose answer is not written yet, in order, from head on
 		head     int
 		held     int   // bytes of frames and answers, see memory.go
+		window   int   // how many requests may be read beyond an unrepeatable one
 		err      error // why the connection ended
 		writing  bool  // the writer has taken answers from the queue, and not written them yet
 		draining bool  // reading has stopped; the connection ends when the queue is empty
@@ -142,6 +144,7 @@ func (c *conn) finish(r *Request, a answer) {
 	next := false
 	if !dead {
 		r.answer = a
+		c.widenLocked(r)
 		c.holdLocked(a.memory() - r.held)
 		r.held = a.memory()
 		next = c.mu.head < len(c.mu.queue) && c.mu.queue[c.mu.head] == r && !c.offerLocked(r)
@@ -297,7 +300,7 @@ func (c *conn) waitForRoom() bool {
 		}
 		ended, idle := c.mu.err != nil || c.mu.draining, c.mu.held == 0
 		c.mu.Unlock()
-		c.alone = false
+		c.alone, c.cautious = false, false
 		if ended || idle || c.essential || !c.server.memory.short() {
 			return !ended
 		}
@@ -308,7 +311,7 @@ func (c *conn) waitForRoom() bool {
 func (c *conn) fullLocked() bool {
 	options, inFlight := &c.server.options, len(c.mu.queue)-c.mu.head
 	return inFlight >= options.MaxInFlight || c.mu.held >= options.MaxInFlightBytes || c.muted.Load() > 0 ||
-		c.alone && (inFlight > 0 || c.mu.held > 0)
+		c.alone && (inFlight > 0 || c.mu.held > 0) || c.outsideWindowLocked(inFlight)
 }
 
 // idleDeadline renews a connection's deadline. It does so when a quarter of the time has passed, not

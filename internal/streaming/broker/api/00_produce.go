@@ -75,8 +75,11 @@ func (h *partitionHandlers) handleProduce(request *wire.Request) {
 			p.parts = append(p.parts, part)
 		}
 	}
-	if idempotent && !h.onlyOurBrokers() {
+	switch {
+	case idempotent && !h.onlyOurBrokers():
 		request.Alone()
+	case !idempotent && p.body.Acks != 0:
+		request.Unrepeatable()
 	}
 	if verify := p.beginVerification(); verify != nil {
 		request.Hold(func() { verify(); p.append() })
