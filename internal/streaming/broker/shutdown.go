@@ -90,7 +90,7 @@ func (b *Broker) replaced(ctx context.Context) bool {
 }
 
 // whileEnsembleAnswers returns a context that ends when no ZooKeeper server has been connected for
-// ensembleAbsenceMax.
+// ensembleAbsenceMax. The second half of that time is for the appends in progress.
 func (b *Broker) whileEnsembleAnswers(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	if b.session.Client() == nil {
@@ -111,6 +111,7 @@ func (b *Broker) whileEnsembleAnswers(ctx context.Context) (context.Context, con
 					cancel(errEnsembleGone)
 					return
 				}
+				b.replicas.SetEnding(now.Sub(seen) >= ensembleAbsenceMax/2)
 			}
 		}
 	}()

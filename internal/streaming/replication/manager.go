@@ -43,6 +43,7 @@ type Manager struct {
 	unhosted    unhostedFetches
 	roleChanges roleChanges
 	leaving     atomic.Bool // see Leave
+	ending      atomic.Bool // see SetEnding
 	closed      atomic.Bool // see SetClosed
 
 	// These are m.alive, m.silent and m.untold. Made once, they cost no allocation.
@@ -173,6 +174,10 @@ func (r *roleChanges) of(topic string) RoleChange {
 // leader would delay acknowledgements: its high watermark waits for this follower while it asks the
 // controller and, after a refusal, until a follower makes progress again.
 func (m *Manager) Leave() { m.leaving.Store(true) }
+
+// SetEnding is for a broker that is about to close without a handover. It refuses new records, so that those in its logs
+// are answered first, and not doubled.
+func (m *Manager) SetEnding(ending bool) { m.ending.Store(ending) }
 
 // Close stops fetching and acknowledging, answers all waiting requests, and waits for the
 // background work. The logs stay open; they have the high watermarks.

@@ -79,7 +79,7 @@ func (h *hosted) admit(origin commitlog.Origin, acks int16) error {
 	switch r.await(h, origin); {
 	case h.log.Failed() != nil:
 		return kerr.KafkaStorageError
-	case h.m.StandsAside(h.tp) && !onlyChance, !r.granted(h):
+	case h.m.StandsAside(h.tp) && !onlyChance, !r.granted(h), h.m.ending.Load() && origin == commitlog.Client && acks != AcksNone:
 		return errNotLeader
 	}
 	return nil

@@ -269,6 +269,19 @@ func TestAnIsolatedLeaderStoresOnlyWhatNoProducerRepeats(t *testing.T) {
 	}
 }
 
+func TestALeaderThatIsAboutToCloseStoresOnlyWhatNoProducerRepeats(t *testing.T) {
+	c := newTestCluster(t, 3, nil)
+	c.elect(t0, 1, ids(1, 2, 3))
+	c.brokers[1].manager.SetEnding(true)
+	c.await(c.produce(1, t0, AcksAll, "repeated"))
+	c.await(c.produce(1, t0, AcksNone, "sent once"))
+	c.brokers[1].manager.SetEnding(false)
+	c.await(c.produce(1, t0, AcksAll, "with the ensemble"))
+	if got := c.values(1, t0); !slices.Equal(got, []string{"sent once", "with the ensemble"}) {
+		t.Errorf("the log has %q", got)
+	}
+}
+
 func TestADoubtLastsUntilTheSessionCanHaveReturned(t *testing.T) {
 	m := newTestCluster(t, 1, func(*Config) {}).brokers[1].manager
 	supported := health.Status{Lease: time.Hour, Standing: cluster.Doubtful, Supported: true}
