@@ -39,6 +39,7 @@ type Monitor struct {
 	position
 
 	brokenFor int                         // ticks in a row at which a link was broken
+	steadyFor int                         // of those, the ticks since the last one broke
 	links     Links                       // those that have settled
 	recent    []recentLink                // those that had settled in the last ticks
 	told      Summary                     // to the controller
@@ -127,6 +128,9 @@ func (m *Monitor) Step(now time.Time, view *View, local Local, tick *Tick) Decis
 func (m *Monitor) follow(now time.Time, view *View) {
 	before := m.view
 	m.view = view
+	if m.brokenFor < longest && slices.ContainsFunc(view.Links, func(link journal.Silence) bool { return before.Links.Hears(link.Witness, link.Broker) }) {
+		m.steadyFor = 0
+	}
 	m.links = slices.DeleteFunc(slices.Clone(m.links), func(link journal.Silence) bool { return view.Links.Hears(link.Witness, link.Broker) })
 	returned := func(epoch cluster.BrokerEpoch) bool {
 		return before.Verdict.Of(epoch) != nil && view.Verdict.Of(epoch) == nil
@@ -158,11 +162,13 @@ func (m *Monitor) follow(now time.Time, view *View) {
 	m.out.Close = gone
 }
 
-// settleLinks waits before a report counts as a broken link. More reports may show that one of its ends has failed.
+// settleLinks waits before a report counts as a broken link. More reports may show that one of its ends has failed. After
+// an outage of the whole network, reports come and go for a while, so each new one begins the wait again.
 func (m *Monitor) settleLinks() {
+	m.steadyFor++
 	if m.brokenFor++; len(m.view.Links) == 0 {
 		m.brokenFor = 0
-	} else if m.brokenFor%settled == 0 {
+	} else if m.steadyFor%settled == 0 {
 		m.links = m.view.Links
 	}
 	m.recent = slices.DeleteFunc(m.recent, func(r recentLink) bool { return r.until <= m.ticks || !m.links.Hears(r.Witness, r.Broker) })

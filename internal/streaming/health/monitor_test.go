@@ -144,6 +144,22 @@ func TestALinkIsSuspectFromItsReportUntilFollowersHaveCaughtUp(t *testing.T) {
 	}
 }
 
+func TestEachNewBrokenLinkDelaysTheOthersForAWhile(t *testing.T) {
+	f := newFleet(t, 5)
+	broken := ""
+	for _, link := range []string{"23", "32", "45", "54", "25", "52", "34", "43"} {
+		broken += " " + link
+		f.cut = pairs(broken)
+		f.run(settled - 2)
+		if m := f.at(1); m.brokenFor < longest && len(m.links) > 0 || m.brokenFor > longest+settled && len(m.links) == 0 {
+			t.Fatalf("after %d ticks, these have settled: %v", m.brokenFor, m.links)
+		}
+	}
+	if m := f.at(1); m.brokenFor <= longest+settled {
+		t.Errorf("links were broken for only %d ticks", m.brokenFor)
+	}
+}
+
 func TestOnlyABrokerThatConnectsTakesOverForABrokenLink(t *testing.T) {
 	f := newFleet(t, 3)
 	f.cut = pairs("12")
@@ -278,13 +294,13 @@ func TestAnEnsembleThatStoresNoReportCountsAsLost(t *testing.T) {
 	f.expectStanding(1, 1, cluster.Isolated)
 }
 
-// One broker may return just when another is cut off, which never sees the new registration.
-func TestABrokerThatLosesItsLastPeerIsIsolated(t *testing.T) {
+// One peer cannot replace it early, and closed connections would double records.
+func TestABrokerThatLosesItsOnlyPeerKeepsItsClients(t *testing.T) {
 	f := newFleet(t, 3)
 	f.stop(3)
 	f.run(1)
 	f.cut, f.at(1).noEnsemble = around(1), true
-	f.expectStanding(found, 1, cluster.Isolated)
+	f.expectStanding(2*longest, 1, cluster.Doubtful)
 }
 
 func TestABrokerResignsIfItsCoordinatorHangsWithItsDisk(t *testing.T) {

@@ -33,7 +33,6 @@ type position struct {
 	standing cluster.Standing
 	pong     Answer
 	confirms *journal.UnresponsiveBroker // see confirmation
-	peersMax int                         // the most that it has had
 
 	unpingedFor, unreportedFor int // ticks in a row
 	oneWayFor                  int // ticks at which others reached it, since it has heard none of them
@@ -49,7 +48,6 @@ type evidence struct {
 	reported      int  // of the silent peers, those that are unresponsive
 	prompt        int  // peers whose answers are on time; one that is new is neither prompt nor silent
 	working       int  // of those, the ones that are not isolated, and whose disks answer
-	peersLeft     bool // it has had more peers, whose sessions have ended
 	unstoredFor   int  // ticks in a row at which the ensemble lacked a report of this witness
 	cutOffFor     int  // ticks in a row without the ensemble and most peers
 	unopposedFor  int  // ticks in a row with the ensemble, without most peers, and without a report of this broker
@@ -66,8 +64,7 @@ func (m *Monitor) Pinged() Answer {
 
 // weigh lets a tick pass for the position.
 func (m *Monitor) weigh(now time.Time) {
-	m.peersMax = max(m.peersMax, len(m.peers))
-	e := evidence{connected: m.local.Connected, peers: len(m.peers), peersLeft: len(m.peers) < m.peersMax, listedAt: now}
+	e := evidence{connected: m.local.Connected, peers: len(m.peers), listedAt: now}
 	for _, p := range m.peers {
 		if p.unheard {
 			if e.silent++; m.view.Verdict.Of(p.Epoch) != nil {
@@ -171,10 +168,6 @@ func (m *Monitor) resignsUntold() bool {
 // hasEnsemble does not rely on the connection alone. A member that is cut off with this broker keeps it for seconds.
 func (e *evidence) hasEnsemble() bool { return e.connected && e.unstoredFor < settled }
 
-// lostLastPeer reports whether the one peer that is left is silent. The others may have returned since, and then
-// they have replaced this broker.
-func (e *evidence) lostLastPeer() bool { return e.peersLeft && e.peers == 1 && e.silent == 1 }
-
 func (e *evidence) hearsNobody() bool { return e.peers > 1 && e.silent == e.peers }
 
 func (e *evidence) hearsFew() bool { return e.peers > 1 && 2*e.silent > e.peers }
@@ -190,7 +183,7 @@ func (e *evidence) standing(unresponsive, heeded bool) cluster.Standing {
 	switch {
 	case unresponsive && heeded, e.unlisted:
 		return cluster.Excluded
-	case !e.hasEnsemble() && (e.hearsNobody() || e.lostLastPeer()), e.cutOffFor >= settled:
+	case !e.hasEnsemble() && e.hearsNobody(), e.cutOffFor >= settled:
 		return cluster.Isolated
 	case unresponsive, !e.connected, e.unstoredFor >= ticksPerTimeout, e.hearsFew():
 		return cluster.Doubtful
