@@ -45,9 +45,12 @@ func (d *detector) limit() time.Duration {
 	return min(d.floor+2*d.peak, growthMax*d.floor)
 }
 
-// outage is the shortest delay that says nothing of the link. The limit counts in whole ticks here, too, so the jitter of
-// a LAN does not turn a freeze of a second into a slow link.
-func (d *detector) outage() time.Duration { return outageAfter * d.limit().Round(Interval(d.floor)) }
+// outage is the shortest delay that says nothing of the link. It lies between two ticks, so neither the jitter of a LAN
+// nor a ping that leaves a tick later turns a freeze of a second into a slow link.
+func (d *detector) outage() time.Duration {
+	tick := Interval(d.floor)
+	return outageAfter*d.limit().Round(tick) - tick/2
+}
 
 // timeout is the wait after which the broker is silent.
 func (d *detector) timeout() time.Duration {

@@ -111,3 +111,12 @@ func TestANewWitnessSoonConfirmsAReport(t *testing.T) {
 		t.Errorf("after %v", waited)
 	}
 }
+
+func TestAFreezeOfASecondIsNoSlowLink(t *testing.T) {
+	l := newLine()
+	l.untilSilent()
+	l.answered(l.since, l.since.Add(time.Second-interval-time.Millisecond)) // the ping has left a tick after its beginning
+	if got := l.untilSilent(); got != floor {
+		t.Errorf("silent after %v", got)
+	}
+}
