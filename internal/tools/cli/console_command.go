@@ -49,7 +49,7 @@ reach, everybody logs in as a user of the cluster, with TLS: the client properti
 	}
 	t.registerCluster(cmd)
 	cmd.Flags().StringVar(&config.Address, "listen", consoleAddress, "the address of the console; port 0 takes a free one")
-	cmd.Flags().BoolVar(&config.Changes, "changes", false, "let the pages change the cluster, as far as its access control lists allow that")
+	cmd.Flags().BoolVar(&config.Changes, "changes", false, "let the pages change the cluster, as far as its ACLs allow that")
 	cmd.Flags().StringVar(&config.Name, "name", "", "the name of the cluster on every page; default: the profile, or the first address")
 	cmd.Flags().StringVar(&registry, "schema-registry", "",
 		"the URL of a schema registry, for records in Avro, Protobuf and JSON Schema; default: schema.registry.url of the profile")

@@ -51,6 +51,9 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
   understudy consume orders --from 15m --to-end --partition 0 --format '%o %k: %v'
   understudy consume orders --committed --to-end -o json | understudy produce copy --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("last") && r.last <= 0 {
+				fmt.Fprintf(cmd.ErrOrStderr(), "WARN: --last %d sets no limit, so all records are printed. For only new ones, use --from latest.\n", r.last)
+			}
 			r.levelChosen, t.take = cmd.Flags().Changed("committed"), r.takeIsolationLevel
 			return t.with(cmd, nil, func(ctx context.Context, s *session) error {
 				ctx, stop := tools.UntilStopped(ctx)
@@ -69,7 +72,7 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 	t.register(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&r.from, "from", "earliest", "earliest, latest, an offset, a time (2026-12-17T13:00:00Z), or a duration before now (90m); a group continues where it was")
-	flags.Int64Var(&r.last, "last", 0, "print the last records, this many, and end")
+	flags.Int64Var(&r.last, "last", 0, "print the last records, this many, and end; 0: all, and wait for more")
 	flags.BoolVar(&r.toEnd, "to-end", false, "end after the records that there are now")
 	flags.BoolVar(&r.committed, "committed", false, "leave out aborted transactions, and wait or end at an open one; default: isolation.level of the client properties")
 	flags.Int32SliceVarP(&r.partitions, "partition", "p", nil, "only these partitions")
@@ -148,11 +151,7 @@ func (r *reading) run(ctx context.Context, s *session, topic string) (err error)
 		return err
 	}
 	if from.Name == "offset" && r.group == "" {
-		for p, log := range admin.ReadExtents(ctx, s.Client, partitions) {
-			if log.First > from.Number {
-				s.note("WARN: partition %s begins at offset %d: the earlier records are deleted", p, log.First)
-			}
-		}
+		warnOfMissingOffset(ctx, s, partitions, from.Number)
 	}
 	if r.last > 0 || r.toEnd {
 		return r.printExisting(ctx, s, printer, found.TopicID, partitions, from)
@@ -202,6 +201,22 @@ func (r *reading) run(ctx context.Context, s *session, topic string) (err error)
 		return errors.New("records were deleted before they were read")
 	}
 	return err
+}
+
+func warnOfMissingOffset(ctx context.Context, s *session, partitions []cluster.TopicPartition, offset int64) {
+	logs := admin.ReadExtents(ctx, s.Client, partitions)
+	var shorter []cluster.TopicPartition
+	for _, p := range partitions {
+		if log := logs[p]; log.First > offset {
+			s.note("WARN: partition %s begins at offset %d: the earlier records are deleted", p, log.First)
+		} else if log.Err == nil && log.End < offset {
+			shorter = append(shorter, p)
+		}
+	}
+	if len(shorter) > 0 {
+		s.note("WARN: partitions that end before offset %d: %d, such as %s at %d. For a time, write 2026-12-17T13:00:00Z or 90m.",
+			offset, len(shorter), shorter[0], logs[shorter[0]].End)
+	}
 }
 
 // checkIdle returns an error if no record has come for another reason than that there is none: a broker can be down

@@ -117,23 +117,28 @@ func (r *reading) printToEnd(ctx context.Context, client *admin.Client, printer 
 	return nil
 }
 
-// printLast prints the last records of all partitions together. The offsets do not show how many there
-// are, because of compaction and the markers of transactions: if there were too few, it looks further back.
+// printLast prints the last records of all partitions together. Any one partition can have all of them. The offsets do not
+// show how many records it has, because of compaction and the markers of transactions: if too few, it looks further back.
 func (r *reading) printLast(ctx context.Context, client *admin.Client, printer *tools.RecordPrinter, scan admin.Scan) error {
-	logs := scan.Ranges
-	var records []*kgo.Record
+	logs, found := scan.Ranges, map[int32][]*kgo.Record{}
 	scan.Each = func(record *kgo.Record) error {
-		records = append(records, record)
+		found[record.Partition] = append(found[record.Partition], record)
 		return nil
 	}
 	var incomplete error
-	for back, whole := r.last, false; !whole && incomplete == nil && int64(len(records)) < r.last; back *= 8 {
-		scan.Ranges, records, whole = map[int32]admin.Extent{}, nil, true
-		for number, log := range logs {
-			scan.Ranges[number] = admin.Extent{First: log.Nearest(log.End - back), End: log.End}
-			whole = whole && log.End-back <= log.First
+	for back, short := r.last, maps.Clone(logs); len(short) > 0 && incomplete == nil; back *= 8 {
+		scan.Ranges = map[int32]admin.Extent{}
+		for number, log := range short {
+			scan.Ranges[number], found[number] = admin.Extent{First: log.Nearest(log.End - back), End: log.End}, nil
 		}
 		incomplete = scan.Run(ctx, client)
+		maps.DeleteFunc(short, func(number int32, log admin.Extent) bool {
+			return log.End-back <= log.First || int64(len(found[number])) >= r.last
+		})
+	}
+	var records []*kgo.Record
+	for _, own := range found {
+		records = append(records, own[max(int64(len(own))-r.last, 0):]...)
 	}
 	if len(logs) > 1 {
 		slices.SortStableFunc(records, func(x, y *kgo.Record) int {

@@ -57,6 +57,26 @@ func TestReadingEndsAfterMarker(t *testing.T) {
 	s.expect("consume a --last 1 --format %k", "^last ok$")
 }
 
+// The markers make half of the offsets, and one partition has all of the newest records.
+func TestLastRecordsOfSeveralPartitions(t *testing.T) {
+	longtest.Slow(t)
+	s := newStageWith(t, 1, map[string]string{"transaction.state.log.num.partitions": "1"})
+	s.topic("a", 0, []int32{1}, []int32{1})
+	writer := s.connect(kgo.TransactionalID("t"), kgo.RecordPartitioner(kgo.ManualPartitioner())).Requests
+	for i, partition := range []int32{1, 1, 0, 0, 0, 0} {
+		s.must(writer.BeginTransaction())
+		record := &kgo.Record{Topic: "a", Partition: partition, Value: fmt.Append(nil, i), Timestamp: time.Now().Add(time.Duration(i) * time.Second)}
+		s.must(writer.ProduceSync(t.Context(), record).FirstErr())
+		s.must(writer.EndTransaction(t.Context(), kgo.TryCommit))
+	}
+	s.await("topic show a", " 0 8 .* 0 4 ok$")
+	s.expect("consume a --last 4", "^2 3 4 5 ok$")
+	s.expect("consume a --last 9", "^0 1 2 3 4 5 ok$")
+	s.expect("consume a --last 0 -p 1 --wait 1s", "^0 1 WARN: --last 0 sets no limit.* ok$")
+	s.expect("consume a --from 1798806018033 --to-end", "^WARN: partitions that end before offset 1798806018033: 2, such as a-0 at 8.* ok$")
+	s.expect("consume a --from 8 -p 0 --to-end", "^ok$")
+}
+
 type fullDisk struct{}
 
 func (fullDisk) Write([]byte) (int, error) { return 0, errors.New("no space") }

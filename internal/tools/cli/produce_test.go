@@ -59,6 +59,8 @@ func TestProduceTakesKeyHeadersAndPartition(t *testing.T) {
 		{"left42right", "a --key 42 -p 1", "WARN.*--record-key"},
 		{"k:v", "a --key : -p 1", `^$`},
 		{"v", "a -p 2", "no partition 2"},
+		{`{"value":"v","partition":2}`, "a --json", "error: topic a has no partition 2: it has 2, which count from 0\n"},
+		{`{"value":"w","partition":1,"timestamp":5}` + "\n" + `{"Value":"x","partition":1,"timestamp":6}`, "a --json", `^WARN: line 1: the field "timestamp" is ignored.*\n$`},
 		{"v", "a -p -1", "count from 0"},
 		{"v", "a -H x:1", "not NAME=VALUE"},
 	} {
@@ -66,7 +68,7 @@ func TestProduceTakesKeyHeadersAndPartition(t *testing.T) {
 			t.Errorf("produce %s: got %q, want %s", c[1], got, c[2])
 		}
 	}
-	s.expect("consume a --to-end -f %p|%k|%v|%h{%k:%v;}", "^"+regexp.QuoteMeta(`1|42|{"id":42}|x:1,2;y:=; 1||v| 1|left|right| 1|k|v| ok`))
+	s.expect("consume a --to-end -f %p|%k|%v|%h{%k:%v;}", "^"+regexp.QuoteMeta(`1|42|{"id":42}|x:1,2;y:=; 1||v| 1|left|right| 1|k|v| 1||w| 1||x| ok`))
 }
 
 func TestCopyLeavesOutAbortedRecords(t *testing.T) {

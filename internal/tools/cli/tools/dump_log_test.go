@@ -82,11 +82,15 @@ func TestRecordsReturnFromJSON(t *testing.T) {
 		want.Timestamp = time.UnixMilli(1234).UTC()
 		line, err := json.Marshal(showRecord(want, nil, nil))
 		must.NoError(t, err)
-		if got, err := parseRecord(string(line)); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := parseRecord(string(line)); err != nil || !reflect.DeepEqual(got, want) || len(unknownFields(string(line))) > 0 {
 			t.Errorf("%s: %+v, %v", line, got, err)
 		}
 	}
-	for _, line := range []string{"", "null", `{"key":"k"}`, `{"value":{}}`, `{"value":null,"valueEncoding":"avro"}`, `{"value":"","time":"now"}`, "{\"value\":\"\xff\"}"} {
+	for _, line := range []string{
+		`{"value":"","headers":{"a":"edited"},"headerList":[{"key":"a","value":null}]}`,
+		`{"value":"","headers":{},"headerList":[{"key":"a","value":"b"}]}`,
+		"", "null", `{"key":"k"}`, `{"value":{}}`, `{"value":null,"valueEncoding":"avro"}`, `{"value":"","time":"now"}`, "{\"value\":\"\xff\"}",
+	} {
 		if _, err := parseRecord(line); err == nil {
 			t.Errorf("%q is taken for a record", line)
 		}

@@ -1,10 +1,13 @@
 package tools
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/tools/admin"
 )
 
 // Envelope has the parts of a record that a user gives apart from its value. What is nil stays as the record has it.
@@ -40,10 +43,24 @@ func NamedPartitions() kgo.Opt {
 	return kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(func(topic string) func(*kgo.Record, int) int {
 		byKey := kgo.StickyKeyPartitioner(nil).ForTopic(topic)
 		return func(record *kgo.Record, partitions int) int {
+			if int(record.Partition) >= partitions { // kgo then fails the record, with an error that has no type
+				record.Context = context.WithValue(record.Context, partitionCount{}, partitions)
+			}
 			if record.Partition >= 0 {
 				return int(record.Partition)
 			}
 			return byKey.Partition(record, partitions)
 		}
 	}))
+}
+
+// partitionCount is the key under which the context of a record notes that its topic has too few partitions.
+type partitionCount struct{}
+
+// outcomeOf explains the error of a record that a client has returned.
+func outcomeOf(record *kgo.Record, err error) error {
+	if count, missing := record.Context.Value(partitionCount{}).(int); missing {
+		return fmt.Errorf("topic %s has no partition %d: it has %d, which count from 0", record.Topic, record.Partition, count)
+	}
+	return admin.Outcome(err)
 }

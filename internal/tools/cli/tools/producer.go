@@ -137,7 +137,7 @@ func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, cl
 			defer printing.Unlock()
 			failed++
 			fmt.Fprintf(terminal.Err, "Error when sending message to topic %s with key: %s, value: %s with error: %v\n",
-				record.Topic, sizeText(record.Key), sizeText(record.Value), admin.Outcome(err))
+				record.Topic, sizeText(record.Key), sizeText(record.Value), outcomeOf(record, err))
 		}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -164,6 +164,11 @@ func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, cl
 			}
 			if record == nil {
 				continue
+			}
+			for _, name := range reader.newIgnoredFields(line) {
+				printing.Lock()
+				fmt.Fprintf(terminal.Err, "WARN: line %d: the field %q is ignored. A record has key, value, partition, time and headers.\n", reader.lines, name)
+				printing.Unlock()
 			}
 			sent++
 			client.Produce(ctx, record, done)
@@ -233,6 +238,7 @@ type LineReader struct {
 	headerKeySeparator   string
 	nullMarker           string // "" if there is none
 	lines                int
+	ignored              map[string]bool // the unknown fields of the lines so far
 }
 
 // NewLineReader takes the properties of the reader.
@@ -254,7 +260,7 @@ func NewLineReader(topic string, format map[string]string) (*LineReader, error) 
 	r := &LineReader{
 		topic: topic, withKey: isTrue("parse.key"), withHeaders: isTrue("parse.headers"), lenient: isTrue("ignore.error"),
 		keySeparator: known["key.separator"], headersEnd: known["headers.delimiter"], headersSeparator: known["headers.separator"],
-		headerKeySeparator: known["headers.key.separator"], nullMarker: known["null.marker"],
+		headerKeySeparator: known["headers.key.separator"], nullMarker: known["null.marker"], ignored: map[string]bool{},
 	}
 	if r.headersEnd == r.headersSeparator || r.headersEnd == r.headerKeySeparator || r.headersSeparator == r.headerKeySeparator {
 		return nil, usageError("headers.delimiter, headers.separator and headers.key.separator may not be equal")
@@ -266,10 +272,26 @@ func NewLineReader(topic string, format map[string]string) (*LineReader, error) 
 	return r, nil
 }
 
+// byteOrderMark begins the files of Windows' editors.
+const byteOrderMark = "\ufeff"
+
+// newIgnoredFields returns the unknown fields of a valid line that no earlier one had.
+func (r *LineReader) newIgnoredFields(line string) (names []string) {
+	if !r.AsJSON {
+		return nil
+	}
+	for _, name := range unknownFields(strings.TrimPrefix(line, byteOrderMark)) {
+		if !r.ignored[name] {
+			names, r.ignored[name] = append(names, name), true
+		}
+	}
+	return names
+}
+
 // record returns the record of the next line, or nil for a blank line between objects of JSON.
 func (r *LineReader) record(line string) (record *kgo.Record, err error) {
 	if r.AsJSON {
-		line = strings.TrimPrefix(line, "\ufeff") // Windows' editors begin a file with a byte order mark
+		line = strings.TrimPrefix(line, byteOrderMark)
 	}
 	switch r.lines++; {
 	case !r.AsJSON:

@@ -108,10 +108,26 @@ func parseRecord(line string) (*kgo.Record, error) {
 		}
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: string(key), Value: value})
 	}
+	if shown.Headers != nil && !maps.Equal(shown.Headers, showRecord(&kgo.Record{Headers: record.Headers}, nil, nil).Headers) {
+		return nil, errors.New(`its "headers" and "headerList" disagree: remove one of them`)
+	}
 	if shown.Time != "" {
 		record.Timestamp, err = time.Parse(time.RFC3339Nano, shown.Time)
 	}
 	return record, err
+}
+
+// unknownFields returns the names in an object that shownRecord lacks. Like package json, it ignores case.
+func unknownFields(line string) []string {
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal([]byte(line), &fields) // parseRecord reports the errors
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(fields)), func(name string) bool {
+		switch strings.ToLower(name) {
+		case "topic", "partition", "offset", "time", "key", "keyencoding", "value", "valueencoding", "headers", "headerlist":
+			return true
+		}
+		return false
+	})
 }
 
 func (p shownPair) stored() (key, value []byte, err error) {
