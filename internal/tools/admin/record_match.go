@@ -19,6 +19,7 @@ import (
 type sought struct {
 	exact   [][]byte // the data that a page can show as this text
 	folded  [][]byte // without case and layout
+	plain   []byte   // folded, in plain notation; if the text can be a part of JSON
 	binary  []byte
 	compact []byte   // if the text is an object or array
 	number  *float64 // if the text is one
@@ -46,6 +47,9 @@ func newSought(text string) *sought {
 			one = bytes.TrimSpace(one)
 		}
 		s.folded = append(s.folded, s.fold(one))
+	}
+	if punctuated {
+		s.plain = s.fold(plainNotation(bytes.TrimSpace(s.exact[0])))
 	}
 	if regexp.MustCompile(`^ *[[:xdigit:]]{2}( +[[:xdigit:]]{2})+ *$`).MatchString(text) {
 		s.binary, _ = hex.DecodeString(strings.ReplaceAll(text, " ", "")) // the pattern has checked it
@@ -109,7 +113,7 @@ func (s *sought) is(data []byte) bool {
 
 // isIn reports whether data contain the text, also if JSON has escaped some of its characters.
 func (s *sought) isIn(data []byte) bool {
-	found := s.isInText(data) || s.binary != nil && bytes.Contains(data, s.binary) || s.isAmongNumbers(data)
+	found := s.isInText(data) || s.binary != nil && bytes.Contains(data, s.binary) || s.isAmongNumbers(data) || s.isInPlainNotation(data)
 	if found || bytes.IndexByte(data, '\\') < 0 {
 		return found
 	}
@@ -121,6 +125,37 @@ func (s *sought) isIn(data []byte) bool {
 		}
 	}
 	return false
+}
+
+// isInPlainNotation finds several tokens of JSON, such as a field with its value, however the data write them.
+func (s *sought) isInPlainNotation(data []byte) bool {
+	canDiffer := bytes.IndexByte(data, '\\') >= 0 || bytes.Contains(s.plain, []byte(numberEnd))
+	return len(s.plain) > 0 && canDiffer && bytes.Contains(s.fold(plainNotation(data)), s.plain)
+}
+
+// numberEnd follows each number in plain notation, so that 1.0 does not match the beginning of 17.
+const numberEnd = "\x00"
+
+var (
+	jsonEscapes = regexp.MustCompile(`(\\u[[:xdigit:]]{4}|\\["\\/bfnrt])+`) // several, because of surrogate pairs
+	jsonNumber  = regexp.MustCompile(`(^|"\s*:|[,\[])\s*-?\d+(\.\d+)?([eE][-+]?\d+)?`)
+)
+
+// plainNotation returns JSON, or a part of it, without escapes and with one notation for each number.
+func plainNotation(data []byte) []byte {
+	data = jsonEscapes.ReplaceAllFunc(data, func(escapes []byte) []byte {
+		var text string
+		_ = json.Unmarshal([]byte(`"`+string(escapes)+`"`), &text) // the pattern has checked them
+		return []byte(text)
+	})
+	return jsonNumber.ReplaceAllFunc(data, func(match []byte) []byte {
+		start := bytes.IndexAny(match, "-0123456789")
+		number := match[start:]
+		if value, err := strconv.ParseFloat(string(number), 64); err == nil && bytes.ContainsAny(number, ".eE") {
+			number, _ = json.Marshal(value) // it is finite
+		}
+		return slices.Concat(match[:start], number, []byte(numberEnd))
+	})
 }
 
 // isAmongNumbers reports whether JSON has the number in another notation, such as Java's 1.25E7 for 12500000. It does

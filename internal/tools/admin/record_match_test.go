@@ -24,3 +24,16 @@ func TestSearchFindsNumbersInAnyNotation(t *testing.T) {
 		}
 	}
 }
+
+func TestSearchFindsAFieldWithItsValue(t *testing.T) {
+	const data = `{"amount": 1.25E7, "name":"M\u00FCller","url":"a\/b","gr\u00f6\u00dfe":[17,2.50],"face":"\"\ud83d\ude00\"","id":9007199254740993}`
+	for text, want := range map[string]bool{
+		`"name": "Müller"`: true, `name":"müller`: true, `"url":"a/b"`: true, `"face": "\"😀\""`: true, `"größe": [17.0, 2.5]`: true,
+		`"amount": 12500000`: true, `  "amount": 1.25e+07,`: true, `12500000, "name": "Müller"`: true,
+		`"url": "Müller"`: false, `"amount": 1250000`: false, `"größe": [1.0`: false, `"id": 9007199254740992`: false,
+	} {
+		if newSought(text).isIn([]byte(data)) != want {
+			t.Errorf("%s: want %t", text, want)
+		}
+	}
+}

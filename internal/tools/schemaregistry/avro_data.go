@@ -144,10 +144,12 @@ func (r *avroReader) littleEndian(size int64) uint64 {
 	return binary.LittleEndian.Uint64(padded[:])
 }
 
-// appendBytes writes a decimal as a number, and other bytes as Avro's JSON does: as the characters 0 to 255.
+// appendBytes writes a decimal as a number, a UUID in its usual form, and other bytes as Avro's JSON does: as the characters 0 to 255.
 func (t *avroType) appendBytes(out, data []byte) []byte {
 	switch {
 	case len(data) > decimalBytesMax:
+	case t.logical == "uuid" && t.kind == "fixed" && len(data) == 16:
+		return fmt.Appendf(out, `"%x-%x-%x-%x-%x"`, data[:4], data[4:6], data[6:8], data[8:10], data[10:])
 	case t.logical == "decimal":
 		return appendDecimal(out, data, t.scale)
 	case t.logical == "big-decimal":

@@ -37,6 +37,8 @@ func TestAvroThatRegistriesAccept(t *testing.T) {
 		{`["null","R"],"default":"null"`, "\x02\x00", `{"f":null}`},
 		{`{"type":"enum","name":"my-enum","symbols":["n/a"],"default":"NONE"}`, "\x00", `"n/a"`},
 		{`{"type":"string","logicalType":"uuid"}`, "\x02a", `"a"`},
+		{`{"type":"fixed","name":"U","size":16,"logicalType":"uuid"}`, "\x00\xff23456789abcdef", `"00ff3233-3435-3637-3839-616263646566"`},
+		{`{"type":"fixed","name":"U","size":2,"logicalType":"uuid"}`, "ab", `"ab"`},
 		{`{"type":"int","logicalType":"time-millis"}`, "\x01", `-1`},
 		{decimal + `"scale":2}`, "\x02a", `0.97`},
 		{decimal + `"scale":"2"}`, "\x02\x9c", `-1.00`},
