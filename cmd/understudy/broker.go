@@ -16,6 +16,7 @@ import (
 	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/tools/cli"
+	"understudy/internal/tools/console"
 )
 
 func brokerCommand() *cobra.Command {
@@ -67,7 +68,8 @@ func serveBroker(ctx context.Context, stop <-chan os.Signal, settings *config.Br
 	if own != nil {
 		whole, monitoring = dependOn(running, own), web.Monitoring(running, own)
 	}
-	serving, err := addPage(whole, settings.HTTPAddress, running.ZooKeeper(), keysOf(settings), monitoring, logger)
+	page := console.Config{Address: settings.HTTPAddress, Ensemble: running.ZooKeeper(), TLS: keysOf(settings), Routes: monitoring}
+	serving, err := addPage(whole, page, logger)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"understudy/internal/process/server"
 	"understudy/internal/process/web"
 	"understudy/internal/tools/cli"
+	"understudy/internal/tools/console"
 )
 
 func coordinatorCommand() *cobra.Command {
@@ -63,11 +64,15 @@ func serveMember(ctx context.Context, stop <-chan os.Signal, settings *config.Zo
 		return err
 	}
 	var serving service = running
-	self := zkclient.Config{Servers: here(running.Addr()), Dial: running.Dial}
-	if serving, err = addPage(serving, settings.HTTPAddress, self, settings.TLS, web.Monitoring(nil, running), logger); err != nil {
+	page := console.Config{
+		Address: settings.HTTPAddress, TLS: settings.TLS, Routes: web.Monitoring(nil, running),
+		Ensemble: zkclient.Config{Servers: here(running.Addr()), Dial: running.Dial},
+		Logins:   console.EnsembleLogins{Required: settings.RequiredSchemes != nil, SuperUsers: settings.SuperUsers, Passwords: settings.Passwords},
+	}
+	if serving, err = addPage(serving, page, logger); err != nil {
 		return err
 	}
-	if serving, err = addPage(serving, settings.MetricsAddress, zkclient.Config{}, nil, web.Monitoring(nil, running), logger); err != nil {
+	if serving, err = addPage(serving, console.Config{Address: settings.MetricsAddress, Routes: web.Monitoring(nil, running)}, logger); err != nil {
 		return err
 	}
 	waiting := time.AfterFunc(majorityWaitMax, func() { reportStarted("serves no clients yet: it waits for the other coordinators") })

@@ -10,7 +10,6 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/port"
 	"understudy/internal/process/web"
-	"understudy/internal/security/keystore"
 	"understudy/internal/tools/console"
 )
 
@@ -33,13 +32,14 @@ type withPage struct {
 	page *web.Server
 }
 
-// addPage serves the console of a server's cluster on an address, with the server's keys. It does nothing
-// if the address is empty. If it fails, it stops the server.
-func addPage(running service, address string, ensemble zkclient.Config, keys *keystore.TLS, monitoring map[string]http.Handler, logger *slog.Logger) (service, error) {
-	if address == "" {
+// addPage serves the console of a server's cluster. It does nothing if the address is empty.
+// If it fails, it stops the server.
+func addPage(running service, config console.Config, logger *slog.Logger) (service, error) {
+	if config.Address == "" {
 		return running, nil
 	}
-	page, err := console.Start(console.Config{Address: address, Ensemble: ensemble, TLS: keys, Routes: monitoring, Profiles: profiles(), Logger: logger})
+	config.Profiles, config.Logger = profiles(), logger
+	page, err := console.Start(config)
 	if err != nil {
 		return nil, errors.Join(err, stopWithin(logger, shutdownBound, running))
 	}

@@ -30,6 +30,8 @@ type access struct {
 	trust   *keystore.Endpoint // connects to brokers with TLS that the ensemble knows; nil: there is none
 	own     *viewer            // for everybody who has not logged in
 
+	ensembleLogins EnsembleLogins
+
 	logins chan struct{} // at most so many at the same time
 
 	sessions sessions
@@ -56,6 +58,9 @@ var (
 var errPrivate = &pageError{http.StatusForbidden, "Other machines can reach this address, and the cluster has no users " +
 	"who could log in, so the console shows only partitions and elections here. To see everything, " +
 	"use a loopback address: understudy console, or ssh -L 9091:127.0.0.1:9091 to the broker."}
+
+var errClosedEnsemble = &pageError{http.StatusForbidden, "The coordinators require a login, and know no broker that could check yours: " +
+	"none runs, they are under a chroot, or they have no users. Use the console of a broker, or understudy console."}
 
 // anonymous returns how those who have not logged in reach the brokers.
 func (a *access) anonymous(ctx context.Context) (admin.Connection, []kgo.Opt, error) {
@@ -126,11 +131,20 @@ func (a *access) viewer(w http.ResponseWriter, r *http.Request) *viewer {
 			return viewer
 		}
 	}
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
+	if a.ensembleLogins.Required { // every page has parts from the ensemble
+		if err := a.checkRights(ctx, a.own); err != nil {
+			if !errors.Is(err, errLogin) && pageErrorOf(err).status == http.StatusForbidden {
+				err = errClosedEnsemble
+			}
+			a.console.fail(w, r, nil, err)
+			return nil
+		}
+	}
 	if !a.public {
 		return a.own
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
-	defer cancel()
 	_, _, err := a.withPassword(ctx)
 	switch {
 	case a.hasUsers.Load():

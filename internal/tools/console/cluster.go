@@ -77,7 +77,7 @@ func (v *viewer) readCluster(ctx context.Context) (*clusterView, error) {
 	return c, nil
 }
 
-// seesNothing reports whether access control lists hide all topics from the user.
+// seesNothing reports whether ACLs hide all topics from the user.
 func (v *viewer) seesNothing(ctx context.Context, state *admin.ClusterState) bool {
 	if len(state.Topics) > 0 {
 		return false

@@ -39,6 +39,8 @@ type Config struct {
 	// Ensemble connects to the ensemble of the cluster that the console shows. Without Servers, Cluster
 	// leads to them.
 	Ensemble zkclient.Config
+	// Logins are those of the ensemble, if the console is inside one of its members and so needs none itself.
+	Logins EnsembleLogins
 	// Cluster says how to reach the brokers. Without Servers, the ensemble knows them, and only the properties
 	// for TLS count. Without either, there is no console.
 	Cluster admin.Connection
@@ -49,13 +51,20 @@ type Config struct {
 	Name string
 	// SchemaRegistry decodes records. It may be nil.
 	SchemaRegistry *schemaregistry.Client
-	// Changes lets users change the cluster, as far as its access control lists allow that.
+	// Changes lets users change the cluster, as far as its ACLs allow that.
 	Changes bool
 	// Routes are further handlers, by the pattern of http.ServeMux.
 	Routes map[string]http.Handler
 	// Profiles serves /debug/pprof/ to those who may administer the server. It may be nil.
 	Profiles http.Handler
 	Logger   *slog.Logger
+}
+
+// EnsembleLogins says whom an ensemble lets in.
+type EnsembleLogins struct {
+	Required   bool              // it refuses clients without a login
+	SuperUsers []string          // they may see the profiles
+	Passwords  map[string]string // by user
 }
 
 // console has the pages about a cluster.
@@ -92,6 +101,7 @@ func Start(config Config) (*web.Server, error) {
 		c := &console{name: config.Name, schemas: config.SchemaRegistry, changes: config.Changes, ensemble: newEnsemble(&config)}
 		c.readers, c.exports = make(chan struct{}, readersMax), make(chan struct{}, readersMax)
 		c.access = newAccess(c, config.Cluster, trust, address, secure)
+		c.access.ensembleLogins = config.Logins
 		c.routes(mux)
 		if config.Profiles != nil {
 			mux.Handle("GET /debug/pprof/", c.access.forAdministrators(config.Profiles))

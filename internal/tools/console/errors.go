@@ -39,7 +39,7 @@ func pageErrorOf(err error) *pageError {
 	case errors.Is(err, admin.ErrOutcomeUnknown):
 		return &pageError{http.StatusServiceUnavailable, capital(strings.Replace(text, context.DeadlineExceeded.Error(), "the cluster does not answer", 1))}
 	case admin.IsAny(err, kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed):
-		return &pageError{http.StatusForbidden, "The access control lists do not allow you this."}
+		return &pageError{http.StatusForbidden, "The ACLs do not allow you this."}
 	case errors.Is(err, context.DeadlineExceeded):
 		return &pageError{http.StatusServiceUnavailable, "The cluster does not answer."}
 	case errors.As(err, &refused) && !refused.Retriable:

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"crypto/subtle"
 	"errors"
 	"net/http"
 	"slices"
@@ -16,6 +17,8 @@ var (
 	errNoAdministrator = &pageError{http.StatusForbidden, "Only users who may alter the cluster can see stacks and profiles. " + bySignal}
 	errNoUsers         = &pageError{http.StatusForbidden, "Other machines can reach this address, and the cluster has no users. " +
 		"For stacks and profiles, use a loopback address. " + bySignal}
+	errNoSuperUser = &pageError{http.StatusForbidden, "No broker runs, or they are under a chroot. " +
+		"For stacks and profiles, give the name and password of a superUser of the coordinators. " + bySignal}
 	errInClear = &pageError{http.StatusForbidden, "Passwords are only accepted over TLS or on a loopback address."}
 )
 
@@ -44,24 +47,40 @@ func (a *access) forAdministrators(profiles http.Handler) http.HandlerFunc {
 	}
 }
 
-// checkAdministrator asks the brokers whether the sender of a request may alter the cluster. If none is registered, a sender
-// on this machine needs an ensemble that everybody may administer.
+// checkAdministrator accepts a super user of the ensemble, and users who may alter the cluster.
 func (a *access) checkAdministrator(r *http.Request) error {
 	v := a.own
 	if user, password, given := r.BasicAuth(); given {
 		if a.unsafe(r) {
 			return errInClear
 		}
+		if a.ensembleLogins.isSuperUser(user, password) {
+			return nil
+		}
 		var err error
-		if v, err = a.check(r.Context(), user, password); err != nil {
+		if v, err = a.check(r.Context(), user, password); errors.Is(err, errNoBroker) && a.ensembleLogins.Required {
+			return errNoSuperUser
+		} else if err != nil {
 			return err
 		}
 		defer v.close()
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
+	return a.checkRights(ctx, v)
+}
+
+func (l EnsembleLogins) isSuperUser(user, password string) bool {
+	return password != "" && slices.Contains(l.SuperUsers, user) && subtle.ConstantTimeCompare([]byte(l.Passwords[user]), []byte(password)) == 1
+}
+
+// checkRights asks the brokers whether a user may alter the cluster. If none is registered, a sender on this machine needs
+// an ensemble that everybody may administer.
+func (a *access) checkRights(ctx context.Context, v *viewer) error {
 	if v == a.own {
 		switch _, _, err := a.withPassword(ctx); {
+		case errors.Is(err, errNoBroker) && a.ensembleLogins.Required:
+			return errNoSuperUser
 		case a.public && errors.Is(err, errPrivate):
 			return errNoUsers
 		case a.public, errors.Is(err, errNoBroker) && a.hasUsers.Load():

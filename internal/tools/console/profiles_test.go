@@ -56,6 +56,35 @@ func TestProfilesWithoutUsers(t *testing.T) {
 	r.Sees(stacksPath, "Only users who may alter")
 }
 
+// A coordinator's console gets in without a login, which its visitors would need. Brokers under a chroot look like none.
+func TestEnsembleThatRequiresALogin(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	s, keys, _ := securedStage(t, 1)
+	config := Config{TLS: keys, Profiles: someStacks, Logins: EnsembleLogins{
+		Required: true, SuperUsers: []string{"admin", "kerberized"}, Passwords: map[string]string{"admin": "a", "kafka": "k"},
+	}}
+	r := s.reader(config)
+	r.Sees("/", "Name Password").Lacks("secret")
+	r.Posts("/login", "user", "root", "password", "crown", "next", "/znodes/brokers/topics").Is(http.StatusOK, "secrets")
+
+	open := newStage(t, 1, nil)
+	open.reader(config).Sees("/znodes/", "brokers")
+
+	withoutBrokers := zkclient.Config{Servers: s.ZooKeeper() + "/config"}
+	server, err := Start(Config{Address: "127.0.0.1:0", Ensemble: withoutBrokers, Profiles: someStacks, Logins: config.Logins})
+	must(t, err)
+	defer server.Stop(t.Context())
+	for _, path := range []string{"/", "/elections", "/znodes/topics"} {
+		consoletest.NewReader(t, "http://"+local(server), nil).Sees(path).Is(http.StatusForbidden, "require a login").Lacks("secret")
+	}
+	for _, user := range []string{"", "admin:k@", "kafka:k@"} {
+		consoletest.NewReader(t, "http://"+user+local(server), nil).Sees(stacksPath).Is(http.StatusForbidden, "superUser")
+	}
+	consoletest.NewReader(t, "http://kerberized:@"+local(server), nil).Sees(stacksPath).Is(http.StatusBadRequest, "a password")
+	consoletest.NewReader(t, "http://admin:a@"+local(server), nil).Sees(stacksPath, "goroutine 1")
+}
+
 func TestProfileDoesNotDelayAStop(t *testing.T) {
 	t.Parallel()
 	began := make(chan struct{})

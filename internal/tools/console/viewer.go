@@ -9,7 +9,7 @@ import (
 	"understudy/internal/tools/admin"
 )
 
-// viewer asks the cluster as one user. Its pages show what the access control lists let that user see.
+// viewer asks the cluster as one user. Its pages show what the ACLs let that user see.
 type viewer struct {
 	cache
 	// user is "" for readers who have not logged in. For them, the ensemble answers if the brokers do not.

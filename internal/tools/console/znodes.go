@@ -51,7 +51,7 @@ func showZnode(ctx context.Context, r *request) (*page, error) {
 	}
 	z := znodePage{Path: at}
 	if data.Err != nil {
-		z.Hidden = "Its access control list does not let this console read the data."
+		z.Hidden = "Its ACL does not let this console read the data."
 	} else {
 		z.Secret = admin.IsSecretZnode(at) && len(data.Data) > 0
 		if !z.Secret {
@@ -91,7 +91,7 @@ func statRows(s *jute.Stat) []statRow {
 	return []statRow{
 		{"ctime", date(s.Ctime), "created"}, {"mtime", date(s.Mtime), "data changed"},
 		{"version", fmt.Sprint(s.Version), "changes of the data"}, {"cversion", fmt.Sprint(s.Cversion), "changes of the children"},
-		{"aversion", fmt.Sprint(s.Aversion), "changes of the access control list"},
+		{"aversion", fmt.Sprint(s.Aversion), "changes of the ACL"},
 		{"czxid", fmt.Sprintf("0x%x", uint64(s.Czxid)), "transaction that created it"},
 		{"mzxid", fmt.Sprintf("0x%x", uint64(s.Mzxid)), "transaction that last changed the data"},
 		{"pzxid", fmt.Sprintf("0x%x", uint64(s.Pzxid)), "transaction that last changed the children"},
