@@ -27,9 +27,10 @@ const flagsFile = "last-start.json"
 
 // flags is the part of a configuration that the files of the servers do not show. Paths are absolute.
 type flags struct {
-	Tier       string   `json:"tier,omitempty"`
-	LogDirs    []string `json:"logDirs,omitempty"`    // unless they are in the data directory
-	Properties []string `json:"properties,omitempty"` // only the keys: values can be passwords
+	Tier       string            `json:"tier,omitempty"`
+	LogDirs    []string          `json:"logDirs,omitempty"`    // unless they are in the data directory
+	Properties []string          `json:"properties,omitempty"` // only the keys: values can be passwords
+	Retention  map[string]string `json:"retention,omitempty"`  // the values of retentionKeys
 }
 
 func (c *Cluster) flagsOf(settings *config.Broker) flags {
@@ -37,7 +38,7 @@ func (c *Cluster) flagsOf(settings *config.Broker) flags {
 		whole, _ := filepath.Abs(path) // "" without a working directory
 		return cmp.Or(whole, path)
 	}
-	f := flags{Properties: slices.Sorted(maps.Keys(c.config.Properties))}
+	f := flags{Properties: slices.Sorted(maps.Keys(c.config.Properties)), Retention: retentionOf(c.config.Properties)}
 	if root := settings.Values[config.TierRoot]; root != "" {
 		f.Tier = absolute(root)
 	}
@@ -48,6 +49,13 @@ func (c *Cluster) flagsOf(settings *config.Broker) flags {
 		f.LogDirs = nil // the directory can be moved
 	}
 	return f
+}
+
+func storedFlags(data string) (last flags) {
+	if text, err := os.ReadFile(filepath.Join(data, flagsFile)); err == nil && json.Unmarshal(text, &last) != nil {
+		return flags{} // a crash has torn it
+	}
+	return last
 }
 
 func (f flags) store(data string) error {
@@ -73,11 +81,7 @@ func isLogDir(dir string) bool {
 }
 
 // checkStored compares a used data directory with the present flags. The member must serve.
-func (c *Cluster) checkStored(ctx context.Context, now flags) error {
-	var last flags
-	if text, err := os.ReadFile(filepath.Join(c.config.Data, flagsFile)); err == nil && json.Unmarshal(text, &last) != nil {
-		last = flags{} // a crash has torn it
-	}
+func (c *Cluster) checkStored(ctx context.Context, last, now flags) error {
 	if err := c.checkLogDirs(last.LogDirs, now.LogDirs); err != nil {
 		return err
 	}

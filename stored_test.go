@@ -94,6 +94,37 @@ func TestDirectoryRemembersItsProperties(t *testing.T) {
 	expectStart(t, Config{Data: "apart", Properties: map[string]string{"log.dirs": "a"}}, "b are left out")
 }
 
+func TestForgottenPropertyDeletesNothing(t *testing.T) {
+	longtest.Slow(t)
+	data := t.TempDir()
+	expect := func(properties map[string]string, want string) {
+		t.Helper()
+		cluster := start(t, Config{Data: data, Properties: properties})
+		defer stop(t, cluster)
+		described, err := adminOf(t, cluster).DescribeTopicConfigs(t.Context(), "t")
+		must.NoError(t, err)
+		values := map[string]string{}
+		for _, setting := range described[0].Configs {
+			values[setting.Key] = setting.MaybeValue()
+		}
+		if got := values["retention.ms"] + " " + values["cleanup.policy"]; got != want {
+			t.Errorf("with %v: %s, want %s", properties, got, want)
+		}
+	}
+	fill(t, Config{Data: data, Properties: map[string]string{"log.retention.ms": "-1", "log.cleanup.policy": "compact"}}, 1, nil)
+	expect(nil, "-1 compact")
+	expect(map[string]string{"log.cleanup.policy": "compact,delete"}, "-1 compact,delete")
+	expect(map[string]string{"log.retention.hours": "1"}, "3600000 delete")
+	expect(nil, "604800000 delete")
+	for stored, want := range map[string]string{
+		`{"properties":["log.retention.ms"]}`:                                               "-1 delete",
+		`{"properties":["log.retention.hours"],"retention":{"log.retention.hours":"1000"}}`: "3600000000 delete",
+	} {
+		must.NoError(t, os.WriteFile(filepath.Join(data, flagsFile), []byte(stored), 0o644))
+		expect(nil, want)
+	}
+}
+
 // t.TempDir has the name of the test, with its commas.
 func TestDataMayHaveAnyName(t *testing.T) {
 	longtest.Slow(t)

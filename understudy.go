@@ -50,7 +50,8 @@ type Config struct {
 	// Tier is a directory for the old segments of topics with remote.storage.enable=true. Start creates
 	// it if it is missing. Without it, only Properties turn tiered storage on.
 	Tier string
-	// Properties are added to every broker's configuration, with Kafka's keys.
+	// Properties are added to every broker's configuration, with Kafka's keys. Those that keep records longer
+	// than the default, such as log.retention.ms=-1, stay with the data directory until a start gives another value.
 	Properties map[string]string
 	// Faults makes Provoke possible. The brokers are a little slower with it.
 	Faults bool
@@ -122,7 +123,7 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 }
 
 func (c *Cluster) start(ctx context.Context) error {
-	if err := cmp.Or(config.CheckSystem(runtime.GOOS), config.CheckFolders(c.config.Data, c.config.Tier)); err != nil {
+	if err := cmp.Or(config.CheckSystem(runtime.GOOS), config.CheckClusterFolders(c.config.Data, c.config.Tier)); err != nil {
 		return err
 	}
 	if err := c.lockData(); err != nil {
@@ -136,6 +137,8 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.startMember(ctx, c.config.ZooKeeper); err != nil {
 		return err
 	}
+	last := storedFlags(c.config.Data)
+	c.keepRetention(last)
 	settings, warnings, err := c.brokerSettings(1, addresses[0])
 	if err != nil {
 		return err
@@ -143,7 +146,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	config.Warn(c.config.Logger, warnings) // all brokers have the same
 	flags := c.flagsOf(settings)
 	if missing == nil {
-		if err := c.checkStored(ctx, flags); err != nil {
+		if err := c.checkStored(ctx, last, flags); err != nil {
 			return err
 		}
 	}

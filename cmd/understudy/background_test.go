@@ -70,6 +70,23 @@ func TestMisreadPathsAreRefusedBeforeAnyWrite(t *testing.T) {
 	}
 }
 
+func TestDirectoryOfASingleServerIsRefusedBeforeAnyWrite(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	sh := newShell(t, "")
+	sh.run("mkdir -p logs ours apache/version-2 package/coordinator && touch logs/meta.properties ours/understudy-coordinator.json package/coordinator/myid")
+	before := sh.run("find . | sort")
+	for flags, want := range map[string]string{
+		"--data logs": "single broker", "--data logs --background": "single broker", "--data logs/new": "single broker", "--tier logs": "single broker",
+		"--data ours --background": "single coordinator", "--data apache": "single coordinator", "--data package": "single coordinator",
+	} {
+		got := sh.run("! understudy start --page=false --zookeeper 127.0.0.1:0 --kafka 127.0.0.1:0 " + flags + " 2>&1")
+		if after := sh.run("find . | sort"); !strings.Contains(got, want) || after != before {
+			t.Errorf("%s\ngot %q, want %q; the files:\n%s", flags, got, want, after)
+		}
+	}
+}
+
 func TestStartBelowAFolderWithAComma(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()

@@ -39,7 +39,7 @@ func startCommand() *cobra.Command {
 				return fmt.Errorf("--brokers %d: give 1 or more", options.Brokers)
 			}
 			if background {
-				if err := config.CheckFolders(options.Data, options.Tier); err != nil { // before the log is created
+				if err := config.CheckClusterFolders(options.Data, options.Tier); err != nil { // before the log is created
 					return err
 				}
 				return startInBackground(cmd.Context(), cmd.OutOrStdout(), options.Data, timeout)

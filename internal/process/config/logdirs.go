@@ -57,6 +57,30 @@ func CheckFolders(dirs ...string) error {
 	return nil
 }
 
+// CheckClusterFolders checks the directories of a whole cluster in one process. It refuses those of a single server: the
+// cluster would not have that server's data, and a broker does not start with other folders among its partitions.
+func CheckClusterFolders(data, tier string) error {
+	has := func(parts ...string) bool {
+		_, err := os.Stat(filepath.Join(parts...))
+		return err == nil
+	}
+	for _, dir := range []string{data, tier} {
+		existing, _ := filepath.Abs(dir) // "" without a working directory
+		for !has(existing) && existing != filepath.Dir(existing) {
+			existing = filepath.Dir(existing)
+		}
+		if dir != "" && has(existing, "meta.properties") {
+			return fmt.Errorf(`%s is the log directory of a single broker: start that with "understudy broker", or choose another directory`, existing)
+		}
+	}
+	// The cluster's own coordinator has no myid. Those of the packages have one, in a folder of the same name.
+	single := has(data, "myid") || has(data, "version-2") || has(data, "understudy-coordinator.json") || has(data, "coordinator", "myid")
+	if single && !has(data, "broker-1") {
+		return fmt.Errorf(`%s has the data of a single coordinator: start that with "understudy coordinator", or choose another directory`, data)
+	}
+	return CheckFolders(data, tier)
+}
+
 // CheckSystem refuses to run servers on Windows. The logs rely on synced directories, and on renaming and deleting open files.
 func CheckSystem(system string) error {
 	if system == "windows" {
