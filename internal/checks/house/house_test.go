@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -110,6 +111,21 @@ func forbidden(importer, imported string) string {
 		return "this package is deterministic: time, chance, disk and network are handed in by its shell"
 	}
 	return ""
+}
+
+func TestLogsAndReplicasKnowNoTopicByName(t *testing.T) {
+	named := regexp.MustCompile(`cluster\.(Offsets|Transactions|RemoteMetadata)Topic\b|\b(group|txn|feed)\.Topic\b|"__(consumer_offsets|transaction_state|remote_log)`)
+	for _, p := range list(t, streaming+"commitlog/...", streaming+"controller/...", streaming+"replication/...") {
+		for _, file := range p.GoFiles {
+			text, err := os.ReadFile(filepath.Join(p.Dir, file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if name := named.Find(text); name != nil {
+				t.Errorf("%s/%s has %s: add a rule to cluster.InternalTopics, and use cluster.RulesOf", p.ImportPath, file, name)
+			}
+		}
+	}
 }
 
 // licences lists the licences that the program's modules may have, each with a phrase of its text.

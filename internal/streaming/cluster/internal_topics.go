@@ -35,6 +35,7 @@ type TopicRules struct {
 	NeverTiered  bool // remote.storage.enable is ignored, as in Kafka (UnifiedLog.isRemoteLogEnabled)
 	OwnRetention bool // the brokers' default retention does not apply, even if the topic was created by hand
 	ReachesAll   bool // its leaders need links with all brokers
+	ListsCopies  bool // it exists only in clusters that have used tiered storage
 }
 
 // InternalTopics has the rules of each internal topic. It must not be changed.
@@ -56,7 +57,7 @@ var InternalTopics = [...]TopicRules{
 	{
 		// Its records let local segments go, and without them no broker finds the copies.
 		Name: RemoteMetadataTopic, Writer: ByBrokers, Content: "the list of all segments in tiered storage",
-		KeyedBy: "remote segments", UsesReserve: true, NeverTiered: true, Fsync: true, OwnRetention: true,
+		KeyedBy: "remote segments", UsesReserve: true, NeverTiered: true, Fsync: true, OwnRetention: true, ListsCopies: true,
 		Settings: map[string]string{
 			"cleanup.policy": "delete", "remote.storage.enable": "false", "retention.bytes": "-1",
 			"flush.messages": "1", "unclean.leader.election.enable": "false",

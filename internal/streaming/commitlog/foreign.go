@@ -19,7 +19,10 @@ func MayBeForeign(fsys vfs.FS, dir string) bool {
 		fsys = vfs.OS()
 	}
 	entries, _ := fsys.List(dir)
-	listsCopies := func(entry fs.DirEntry) bool { return strings.HasPrefix(entry.Name(), cluster.RemoteMetadataTopic+"-") }
+	listsCopies := func(entry fs.DirEntry) bool {
+		topic, _, _ := strings.Cut(entry.Name(), "-") // the names of internal topics have no hyphen
+		return cluster.RulesOf(topic).ListsCopies
+	}
 	if logdir.HasForeignFolders(fsys, dir) || slices.ContainsFunc(entries, listsCopies) {
 		return true
 	}
