@@ -138,6 +138,8 @@ type Authorizer interface {
 	// AllowsAny reports whether there may be a resource of a kind with which the client may do the
 	// operation.
 	AllowsAny(client *Origin, operation Operation, kind Kind) bool
+	// Denies reports whether the operation is forbidden explicitly, and not only for lack of a permission.
+	Denies(client *Origin, operation Operation, resource Resource) bool
 }
 
 // Everybody is an Authorizer that allows everything, as Kafka does if none is configured.
@@ -145,6 +147,7 @@ type Everybody struct{}
 
 func (Everybody) Allows(*Origin, Operation, Resource) bool { return true }
 func (Everybody) AllowsAny(*Origin, Operation, Kind) bool  { return true }
+func (Everybody) Denies(*Origin, Operation, Resource) bool { return false }
 
 // Token is a delegation token without its password, which ZooKeeper does not have. Times are in
 // milliseconds since 1970.

@@ -98,6 +98,19 @@ func (t *Table) Allows(client Client, operation access.Operation, resource acces
 	if slices.Contains(t.SuperUsers, client.Principal) {
 		return true
 	}
+	v := t.judge(client, operation, resource)
+	if !v.listed {
+		return t.AllowUnlisted
+	}
+	return v.allowed && !v.denied
+}
+
+// Denies reports whether an entry forbids a client an operation with a resource.
+func (t *Table) Denies(client Client, operation access.Operation, resource access.Resource) bool {
+	return !slices.Contains(t.SuperUsers, client.Principal) && t.judge(client, operation, resource).denied
+}
+
+func (t *Table) judge(client Client, operation access.Operation, resource access.Resource) verdict {
 	v := verdict{client: client, operation: operation}
 	v.add(t.lists[Pattern{Literal, resource.Kind, resource.Name}])
 	v.add(t.lists[Pattern{Literal, resource.Kind, Wildcard}])
@@ -107,10 +120,7 @@ func (t *Table) Allows(client Client, operation access.Operation, resource acces
 		}
 		v.add(t.lists[Pattern{Prefixed, resource.Kind, resource.Name[:length]}])
 	}
-	if !v.listed {
-		return t.AllowUnlisted
-	}
-	return v.allowed && !v.denied
+	return v
 }
 
 // AllowsAny reports whether there may be a resource of a kind with which a client may do an

@@ -22,6 +22,7 @@ import (
 // nobody is an Authorizer that records the permissions that it is asked for. After begin(true) it
 // refuses them. Before that, the brokers can set up the cluster.
 type nobody struct {
+	access.Everybody
 	sync.Mutex
 	closed bool
 	asked  []string
@@ -282,12 +283,14 @@ func TestPermissions(t *testing.T) {
 
 // hiding is an Authorizer that, once it is closed, denies the cluster and everything whose name
 // begins with "hidden".
-type hiding struct{ closed atomic.Bool }
+type hiding struct {
+	access.Everybody
+	closed atomic.Bool
+}
 
 func (h *hiding) Allows(_ *access.Origin, _ access.Operation, resource access.Resource) bool {
 	return !h.closed.Load() || resource.Kind != access.ClusterKind && !strings.HasPrefix(resource.Name, "hidden")
 }
-func (h *hiding) AllowsAny(*access.Origin, access.Operation, access.Kind) bool { return true }
 
 // A response names nothing that the client may not describe, even if the client may ask the question.
 func TestResponsesHideWhatIsForbidden(t *testing.T) {

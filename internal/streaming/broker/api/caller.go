@@ -1,6 +1,8 @@
 package api
 
 import (
+	"strings"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/access"
@@ -27,14 +29,16 @@ func (n *node) callerOfFetch(request *wire.Request, replica cluster.BrokerID) re
 	return n.callerOf(request, replica == cluster.DebugReplica)
 }
 
-// callerOfProduce decides by the topics, because the request names no sender.
+// callerOfProduce decides by the topics and the client's names, because the request has no replica id. The right alone
+// proves nothing: with allow.everyone.if.no.acl.found, every client can have it. An ACL that denies the write holds for brokers, too.
 func (n *node) callerOfProduce(request *wire.Request, topics []kmsg.ProduceRequestTopic) replication.Caller {
 	for i := range topics {
-		if cluster.RulesOf(topics[i].Topic).Writer != cluster.ByBrokers {
+		name := topics[i].Topic
+		if cluster.RulesOf(name).Writer != cluster.ByBrokers || n.authorizer.Denies(request.Origin, access.Write, access.Topic(name)) {
 			return replication.Client
 		}
 	}
-	return n.callerOf(request, len(topics) > 0)
+	return n.callerOf(request, len(topics) > 0 && request.FromUnderstudy() && strings.HasPrefix(request.ClientID, "broker-"))
 }
 
 // callerOf returns Broker or Client, and exempts a broker's request from quotas.

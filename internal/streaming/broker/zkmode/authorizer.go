@@ -100,6 +100,11 @@ func (a *Authorizer) Allows(client *access.Origin, operation access.Operation, r
 	return allowed
 }
 
+// Denies implements access.Authorizer.
+func (a *Authorizer) Denies(client *access.Origin, operation access.Operation, resource access.Resource) bool {
+	return !client.Own && a.table.Load().Denies(clientOf(client), operation, resource)
+}
+
 // AllowsAny implements access.Authorizer.
 func (a *Authorizer) AllowsAny(client *access.Origin, operation access.Operation, kind access.Kind) bool {
 	return client.Own || a.table.Load().AllowsAny(clientOf(client), operation, kind)
