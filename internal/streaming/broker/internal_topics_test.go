@@ -3,10 +3,12 @@ package broker
 import (
 	"cmp"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,12 +17,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/logtest"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/wire"
 )
 
 // Brokers are clients of their own cluster. These tests give them what would stop another client.
@@ -172,4 +176,57 @@ func TestConsumersReadOnAfterAllReplicasLostTheOldestSegment(t *testing.T) {
 	if got := consume(t, c.client(kgo.ConsumeTopics("t")), 3); got[0].Offset != 1 {
 		t.Errorf("the first record has offset %d", got[0].Offset)
 	}
+}
+
+// With allow.everyone.if.no.acl.found, every client has ClusterAction.
+func TestAClientThatWritesToTheCatalogStaysAClient(t *testing.T) {
+	const topic = cluster.RemoteMetadataTopic
+	c := newTestCluster(t, 1, map[string]string{
+		"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "allow.everyone.if.no.acl.found": "true",
+	})
+	c.createTopic(topic, 1, 1, nil)
+	q := &quotaTest{T: t, c: c}
+	const brokersID = "broker-1-tiering"
+	must.NoError(t, kerr.ErrorForCode(q.alter("producer_byte_rate", 1, "client-id", brokersID)))
+	excess := func() (excess time.Duration, limited bool) {
+		meter, limited := c.brokers[1].quotas.Produced.Meter("", brokersID, time.Now())
+		if limited {
+			excess = meter.Excess(time.Now())
+		}
+		return excess, limited
+	}
+	c.until("the quota applies", func() bool { _, limited := excess(); return limited })
+	write := func(options ...kgo.Opt) error {
+		client := c.client(append(options, kgo.DisableIdempotentWrite())...)
+		defer client.Close()
+		return client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte("no event")}).FirstErr()
+	}
+	asBroker := []kgo.Opt{kgo.ClientID(brokersID), kgo.SoftwareNameAndVersion(wire.SoftwareName, "1")}
+	must.NoError(t, write(asBroker...))
+	if counted, _ := excess(); counted > 0 {
+		t.Error("a broker's write counts against a quota")
+	}
+	must.NoError(t, write(kgo.ClientID(brokersID)))
+	if counted, _ := excess(); counted <= 0 {
+		t.Error("a client's write counts against no quota")
+	}
+
+	for _, acls := range []*kadm.ACLBuilder{
+		kadm.NewACLs().Allow("User:*").AllowHosts("*").Operations(kadm.OpAll),
+		kadm.NewACLs().Deny("User:ANONYMOUS").DenyHosts("*").Operations(kadm.OpWrite),
+	} {
+		_, err := kadm.NewClient(c.client()).CreateACLs(t.Context(), acls.Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral))
+		must.NoError(t, err)
+	}
+	c.until("the denial holds", func() bool {
+		return errors.Is(write(), kerr.TopicAuthorizationFailed) && errors.Is(write(asBroker...), kerr.TopicAuthorizationFailed)
+	})
+}
+
+func TestARecordThatIsNoEventIsExplained(t *testing.T) {
+	log := &logtest.Buffer{}
+	c := newTieredCluster(t, 1, 1, nil, func(c *testCluster) { c.logger = slog.New(slog.NewTextHandler(log, nil)) })
+	c.awaitInSync(cluster.RemoteMetadataTopic)
+	must.NoError(t, c.producer.ProduceSync(t.Context(), &kgo.Record{Topic: cluster.RemoteMetadataTopic, Value: []byte("hello")}).FirstErr())
+	c.until("the log has the remedy", func() bool { return strings.Contains(log.String(), "before offset 1 with kafka-delete-records") })
 }

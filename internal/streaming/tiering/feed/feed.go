@@ -56,8 +56,9 @@ type Feed struct {
 type shard struct {
 	next      cluster.Offset
 	lastEpoch cluster.LeaderEpoch
-	currentAt time.Time // it has all events from before this time; zero while it loads
-	failure   error     // of the last fetch
+	currentAt time.Time      // it has all events from before this time; zero while it loads
+	failure   error          // of the last fetch
+	loggedTo  cluster.Offset // the end of the last batch that was logged as a strayError
 	copies    map[key]*catalog.Copies
 
 	dropped  map[key]bool   // the partitions whose events it skips; see interest.go
@@ -147,11 +148,26 @@ func (s *shard) apply(data []byte, highWatermark cluster.Offset) error {
 			return err
 		}
 		if err := s.applyBatch(batch); err != nil {
-			return fmt.Errorf("offset %d: %w", batch.BaseOffset(), err)
+			return &strayError{batch.BaseOffset(), batch.NextOffset(), err}
 		}
 		s.next, s.lastEpoch = batch.NextOffset(), batch.LeaderEpoch()
 	}
 	return nil
+}
+
+// strayError is about a batch that has something else than events.
+type strayError struct {
+	offset, next cluster.Offset
+	cause        error
+}
+
+func (e *strayError) Error() string { return fmt.Sprintf("offset %d: %v", e.offset, e.cause) }
+func (e *strayError) Unwrap() error { return e.cause }
+
+// explain adds the remedy.
+func (e *strayError) explain(partition int32) error {
+	return fmt.Errorf("%s-%d has a record that is no event, at %w. If a client wrote it, delete that partition's records before offset %d "+
+		`with kafka-delete-records, and run "understudy tier restore" for each tiered topic`, Topic, partition, e, e.next)
 }
 
 func (s *shard) applyBatch(batch record.Batch) error {

@@ -2,6 +2,7 @@ package feed
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -107,6 +108,12 @@ func (s sink) Take(got fetcher.Fetched) (fetcher.Position, error) {
 	if s.failure = kerr.ErrorForCode(got.ErrorCode); s.failure == nil && s.next == got.From.Offset {
 		if s.failure = s.apply(got.RecordBatches, highWatermark); s.next >= highWatermark {
 			s.currentAt, s.earlier = got.Asked, nil
+		}
+		if stray, ok := errors.AsType[*strayError](s.failure); ok {
+			if s.failure = stray.explain(s.partition); s.loggedTo != stray.next {
+				s.loggedTo = stray.next
+				f.Logger.Error("tiered storage stops at a record that it cannot read", "err", s.failure)
+			}
 		}
 		f.fitLocked(s.shard)
 		close(f.changed)
