@@ -502,6 +502,10 @@ func (b *Broker) bind() error {
 // controller sends LeaderAndIsr.
 func (b *Broker) startReplication() {
 	b.startPeers()
+	repairWait := b.config.ElectionReplicaWait
+	if b.config.ElectionWaitsForAll {
+		repairWait = 0
+	}
 	b.replicas = replication.New(replication.Config{
 		Self:           b.id,
 		Epoch:          b.Epoch,
@@ -516,6 +520,7 @@ func (b *Broker) startReplication() {
 
 		FollowerSilenceMax: max(time.Second, 10*health.Interval(b.config.SilenceTimeout)),
 		WaitForSilent:      b.config.SilenceTimeout == 0,
+		RepairWait:         repairWait,
 	})
 	b.failed.beginHosting()
 	b.producerIDs = producerid.New(b.allocateProducerIDs, b.logger)

@@ -8,6 +8,9 @@ const TruncationsTag = 10002
 // that it has the records of this folder.
 const OnlyCopyTag = 10006
 
+// RepairRoomTag is another such field, with a decimal number: the bytes for which a repair of the replica waits.
+const RepairRoomTag = 10017
+
 // StraysTag is a tagged field of a DescribeLogDirs request, without a value. Each directory of the response then has
 // it with a JSON array of its Strays, if there are any.
 const StraysTag = 10007

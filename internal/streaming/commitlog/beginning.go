@@ -26,8 +26,8 @@ import (
 
 const lostBeginningFormat = "lost-beginning-%d-%d"
 
-var errLostBeginning = errors.New("the first segments are missing: their files were deleted. To continue without them " +
-	"while another replica is down, use kafka-delete-records")
+var errLostBeginning = errors.New("the first segments are missing: their files were deleted. To continue without them, " +
+	"use kafka-delete-records")
 
 // lostBeginning returns the base of the segments that are missing before the first one, which begins at first. The
 // traces are indexes without a segment, and an earlier leader epoch. start is the checkpointed one.
@@ -150,7 +150,7 @@ func (r Repairer) IsLostBeginning(damage Damage) bool {
 	return damage.To == 0 && damage.First <= r.log.StartOffset()
 }
 
-// SkipLostBeginning lets the log start at a later offset, because no replica has the records before it. Truncations lists them.
+// SkipLostBeginning lets the log start at a later offset, because no live replica has the records before it. Truncations lists them.
 func (r Repairer) SkipLostBeginning(below cluster.Offset) error {
 	l := r.log
 	lost := Truncation{From: l.StartOffset(), End: below, Committed: below, TimeMs: l.location.nowMs()}

@@ -25,10 +25,14 @@ var ErrMayDiverge = errors.New("the batches are not known to be committed")
 type Copy func(from cluster.Offset) (batches []byte, committed cluster.Offset, err error)
 
 // Repairer replaces the damaged batches of a log, which Log.Damages lists, with another replica's.
-type Repairer struct{ log *Log }
+type Repairer struct {
+	log *Log
+	// Modest leaves more room on the disk. It is for records that an operator may have deleted to make room.
+	Modest bool
+}
 
 // Repairer returns the log's repairer.
-func (l *Log) Repairer() Repairer { return Repairer{l} }
+func (l *Log) Repairer() Repairer { return Repairer{log: l} }
 
 // Repair replaces damaged batches with those of another replica. They must match the original ones
 // in offsets, leader epochs and number of bytes; otherwise Repair returns ErrOtherBatches. data may
@@ -183,6 +187,9 @@ func (r Repairer) replace(old []ClosedSegment, damages []Damage, agreed cluster.
 	if end > agreed {
 		return ErrMayDiverge
 	}
+	if err := r.checkRoom(old, read); err != nil {
+		return err
+	}
 	replacement, err := newReplacement(l, old)
 	if err != nil {
 		return err
@@ -254,12 +261,16 @@ func (r Repairer) copyInto(replacement *Replacement, end cluster.Offset, read Co
 			}
 			return nil
 		}
+		room := r.Room() - int64(len(replacement.pending)) // producers write, too
 		for batch, err := range record.All(data) {
 			if err == nil && batch.BaseOffset() >= end {
 				return nil
 			}
 			if err == nil && batch.LeaderEpoch() > latest { // after an unclean election
 				err = ErrMayDiverge
+			}
+			if room -= int64(len(batch)); err == nil && room < 0 {
+				err = r.noRoom(replacement.Size()+int64(len(batch)), replacement.old, batch.NextOffset())
 			}
 			if err == nil {
 				err = replacement.Append(batch)

@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"errors"
+	"slices"
 	"sort"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -14,16 +15,22 @@ import (
 
 // giveUpBeginning is for a leader that has lost its first segments. It moves the start to the first offset that another
 // replica has, or after the damage. All of them must answer, because followers delete what is before their leader's start.
-func (r *Repairer) giveUpBeginning(ctx context.Context, log *commitlog.Log, state State, other peers.Partition, damage commitlog.Damage) error {
-	sources := r.sources(state)
+// Consumers cannot read meanwhile, so those that are not alive get only ReplicaWait.
+func (r *Repairer) giveUpBeginning(
+	ctx context.Context, log *commitlog.Log, state State, other peers.Partition, damage commitlog.Damage, tried *attempts,
+) error {
 	if state.Committed < damage.Next {
 		return commitlog.ErrMayDiverge
 	}
-	if len(sources) != len(state.Replicas)-1 {
+	absent := r.noteAbsent(state, tried)
+	if len(absent) > 0 && (r.ReplicaWait == 0 || r.Now().Sub(tried.absentSince) < r.ReplicaWait) {
 		return errors.New("a replica that may have the records is down")
 	}
 	from, first := log.StartOffset(), damage.Next
-	for _, id := range sources {
+	for _, id := range state.Replicas {
+		if id == r.Self || slices.Contains(absent, id) {
+			continue
+		}
 		err := r.visit(ctx, id, other, func(source peers.Partition) (err error) {
 			first, err = firstOffsetOf(ctx, source, from, first)
 			return err
@@ -32,7 +39,23 @@ func (r *Repairer) giveUpBeginning(ctx context.Context, log *commitlog.Log, stat
 			return err
 		}
 	}
-	return log.Repairer().SkipLostBeginning(first)
+	err := log.Repairer().SkipLostBeginning(first)
+	if err == nil && from < first && len(absent) > 0 {
+		r.Logger.Error("the first records are given up, though a replica that is down may have them", "topic", other.TP.Topic,
+			"partition", other.TP.Partition, "from", from, "start", first, "down", absent, "waited", r.ReplicaWait,
+			"remedy", "to keep them, copy the partition's folder there before that broker starts")
+	}
+	return err
+}
+
+// noteAbsent returns the replicas that are not alive. Their wait begins again with each change. It runs in any role, so that
+// it overlaps with that of an election.
+func (r *Repairer) noteAbsent(state State, tried *attempts) []cluster.BrokerID {
+	absent := slices.DeleteFunc(slices.Clone(state.Replicas), func(id cluster.BrokerID) bool { return id == r.Self || r.Alive(id) })
+	if !slices.Equal(absent, tried.absent) {
+		tried.absent, tried.absentSince = absent, r.Now()
+	}
+	return absent
 }
 
 // firstOffsetOf returns the first offset of a replica between from and next, or next. It searches, because Apache's

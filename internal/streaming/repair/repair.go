@@ -7,15 +7,18 @@
 // Replicas of a compacted topic can differ, because each broker cleans its own log. If no replica
 // has the damaged batches as they were, the repairer copies the whole log up to the active segment.
 // A closed segment that has lost its end is copied whole, and so are missing ones.
+// Such a copy waits until the disk can spare the room.
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,6 +33,7 @@ const (
 	pollEvery  = time.Second      // to find the damage that the scrubber has reported, and to try again
 	timeout    = 10 * time.Second // of connecting, and of each request
 	fetchBytes = 8 << 20
+	roomPause  = time.Hour // until a copy that did not fit is measured again, unless there is room earlier
 )
 
 // Config has what a Repairer uses.
@@ -40,6 +44,9 @@ type Config struct {
 	Alive     func(cluster.BrokerID) bool
 	Connect   Connect
 	Logger    *slog.Logger
+	Now       func() time.Time
+	// ReplicaWait is how long a leader without its first records waits for a replica that is not alive; 0: without a limit.
+	ReplicaWait time.Duration
 }
 
 // Replica is the owner of a damaged log.
@@ -80,20 +87,41 @@ func Dialer(network peers.Network, self cluster.BrokerID) Connect {
 // Repairer repairs the logs of one broker.
 type Repairer struct {
 	Config
-	found queue.Signal // a reader has met damage
+	found   queue.Signal                             // a reader has met damage
+	cramped atomic.Pointer[map[*commitlog.Log]int64] // see RoomNeeded
 }
 
+// attempts is what Run remembers of a damage that it could not repair.
+type attempts struct {
+	reported    bool
+	absent      []cluster.BrokerID // see noteAbsent
+	absentSince time.Time
+	noRoom      *commitlog.NoRoomError // of the last attempt
+	noRoomAt    time.Time
+}
+
+// history has the attempts by damage, without its Cause.
+type history map[commitlog.Damage]*attempts
+
 // New returns a repairer that does nothing before Run or Once.
-func New(config Config) *Repairer { return &Repairer{config, queue.NewSignal()} }
+func New(config Config) *Repairer { return &Repairer{Config: config, found: queue.NewSignal()} }
+
+// RoomNeeded returns the bytes for which the repair of a log waits, or 0.
+func (r *Repairer) RoomNeeded(log *commitlog.Log) int64 {
+	if cramped := r.cramped.Load(); cramped != nil {
+		return (*cramped)[log]
+	}
+	return 0
+}
 
 // Wake makes Run look for damage immediately.
 func (r *Repairer) Wake() { r.found.Wake() }
 
 // Run works until ctx ends.
 func (r *Repairer) Run(ctx context.Context) {
-	for reported := map[commitlog.Damage]bool{}; ctx.Err() == nil; {
+	for failed := (history{}); ctx.Err() == nil; {
 		found := r.found.Ready()
-		if !r.repairAll(ctx, reported) {
+		if failed = r.repairAll(ctx, failed); len(failed) > 0 {
 			found = nil // readers retry more often than a source restarts
 		}
 		select {
@@ -105,36 +133,56 @@ func (r *Repairer) Run(ctx context.Context) {
 }
 
 // Once tries to repair every damaged log. It reports whether no damage is left.
-func (r *Repairer) Once(ctx context.Context) bool {
-	return r.repairAll(ctx, map[commitlog.Damage]bool{})
-}
+func (r *Repairer) Once(ctx context.Context) bool { return len(r.repairAll(ctx, nil)) == 0 }
 
-// repairAll is Once, and logs only the failures that are not in reported.
-func (r *Repairer) repairAll(ctx context.Context, reported map[commitlog.Damage]bool) (repaired bool) {
-	repaired = true
+// repairAll is Once after earlier failures. It returns those that remain.
+func (r *Repairer) repairAll(ctx context.Context, earlier history) history {
+	failed, cramped := history{}, map[*commitlog.Log]int64{}
 	for _, log := range r.Damaged() {
-		replica, tp := r.ReplicaOf(log), log.TopicPartition()
+		replica := r.ReplicaOf(log)
 		if replica == nil {
 			continue
 		}
 		for _, damage := range log.Damages() {
-			err := r.repair(ctx, log, replica, damage)
+			key := damage
+			key.Cause = nil
+			tried := cmp.Or(earlier[key], &attempts{})
+			err := r.repair(ctx, log, replica, damage, tried)
 			if err == nil {
 				replica.Repaired()
 				continue
 			}
-			repaired = false
-			key := damage
-			key.Cause = nil
-			if !reported[key] && ctx.Err() == nil && !errors.Is(err, commitlog.ErrMayDiverge) {
-				reported[key] = true
-				r.Logger.Error("cannot repair damaged batches yet: no other replica has returned a copy",
-					"topic", tp.Topic, "partition", tp.Partition,
-					"path", damage.Path, "position", damage.From, "offset", damage.First, "next", damage.Next, "err", err)
+			failed[key] = tried
+			if ctx.Err() == nil {
+				r.noteFailure(log, damage, tried, err)
+			}
+			if tried.noRoom != nil {
+				cramped[log] += tried.noRoom.Needs
 			}
 		}
 	}
-	return repaired
+	r.cramped.Store(&cramped)
+	return failed
+}
+
+// noteFailure logs each kind of failure once.
+func (r *Repairer) noteFailure(log *commitlog.Log, damage commitlog.Damage, tried *attempts, err error) {
+	tp := log.TopicPartition()
+	about := []any{
+		"topic", tp.Topic, "partition", tp.Partition,
+		"path", damage.Path, "position", damage.From, "offset", damage.First, "next", damage.Next, "err", err,
+	}
+	noRoom, _ := errors.AsType[*commitlog.NoRoomError](err)
+	switch {
+	case noRoom != nil && tried.noRoom == nil:
+		r.Logger.Error("a repair waits for room on the disk", about...)
+	case noRoom == nil && !tried.reported && !errors.Is(err, commitlog.ErrMayDiverge):
+		tried.reported = true
+		r.Logger.Error("cannot repair damaged batches yet: no other replica has returned a copy", about...)
+	}
+	if noRoom != tried.noRoom {
+		tried.noRoom, tried.noRoomAt = noRoom, r.Now()
+	}
 }
 
 var errNoSource = errors.New("no other replica is alive")
@@ -151,8 +199,13 @@ func (s State) agreed() (cluster.Offset, cluster.LeaderEpoch) {
 }
 
 // repair uses the batches of the first replica that has matching ones.
-func (r *Repairer) repair(ctx context.Context, log *commitlog.Log, replica Replica, damage commitlog.Damage) error {
-	state := replica.RepairState()
+func (r *Repairer) repair(ctx context.Context, log *commitlog.Log, replica Replica, damage commitlog.Damage, tried *attempts) error {
+	state, repairer := replica.RepairState(), log.Repairer()
+	repairer.Modest = !state.Leads && repairer.IsLostBeginning(damage) // no consumer waits for it
+	r.noteAbsent(state, tried)
+	if tried.noRoom != nil && repairer.Room() < tried.noRoom.Needs && r.Now().Sub(tried.noRoomAt) < roomPause {
+		return tried.noRoom
+	}
 	agreed, epoch := state.agreed()
 	if damage.Next > agreed {
 		return commitlog.ErrMayDiverge
@@ -163,19 +216,19 @@ func (r *Repairer) repair(ctx context.Context, log *commitlog.Log, replica Repli
 		if err != nil {
 			return err
 		}
-		return log.Repairer().Repair(damage, data)
+		return repairer.Repair(damage, data)
 	})
-	if errors.Is(err, commitlog.ErrOtherBatches) && (log.Compacted() || log.Repairer().Shortened(damage)) {
+	if errors.Is(err, commitlog.ErrOtherBatches) && (log.Compacted() || repairer.Shortened(damage)) {
 		err = r.copy(ctx, state, other, func(source peers.Partition) error {
 			read := func(from cluster.Offset) ([]byte, cluster.Offset, error) { return source.Fetch(ctx, from, fetchBytes) }
 			if log.Compacted() {
-				return log.Repairer().RepairCompacted(agreed, read)
+				return repairer.RepairCompacted(agreed, read)
 			}
-			return log.Repairer().RepairShortened(damage, agreed, read)
+			return repairer.RepairShortened(damage, agreed, read)
 		})
 	}
-	if err != nil && state.Leads && log.Repairer().IsLostBeginning(damage) {
-		if why := r.giveUpBeginning(ctx, log, replica.RepairState(), other, damage); why != nil {
+	if err != nil && state.Leads && repairer.IsLostBeginning(damage) {
+		if why := r.giveUpBeginning(ctx, log, replica.RepairState(), other, damage, tried); why != nil {
 			return errors.Join(err, why)
 		}
 		if log.StartOffset() >= damage.Next { // otherwise the next attempt copies the rest
@@ -190,8 +243,8 @@ func (r *Repairer) copy(ctx context.Context, state State, other peers.Partition,
 	failures := errNoSource
 	for _, id := range r.sources(state) {
 		err := r.visit(ctx, id, other, from)
-		if err == nil {
-			return nil
+		if err == nil || errors.As(err, new(*commitlog.NoRoomError)) {
+			return err
 		}
 		failures = errors.Join(failures, fmt.Errorf("broker %d: %w", id, err))
 	}

@@ -65,6 +65,7 @@ type Config struct {
 	// PauseLimit is the shortest gap in the manager's ticker that counts as a pause of the process;
 	// background.PauseLimit. Keep it well below the session timeout.
 	PauseLimit time.Duration
+	RepairWait time.Duration // repair.Config.ReplicaWait
 
 	Logger *slog.Logger
 

@@ -12,7 +12,7 @@ import (
 func (m *Manager) newRepairer() *repair.Repairer {
 	return repair.New(repair.Config{
 		Self: m.config.Self, Damaged: m.config.Logs.Damaged, Alive: m.alive, Logger: m.logger,
-		Connect: repair.Dialer(m.config.Peers, m.config.Self),
+		Connect: repair.Dialer(m.config.Peers, m.config.Self), Now: m.background.Now, ReplicaWait: m.config.RepairWait,
 		ReplicaOf: func(log *commitlog.Log) repair.Replica {
 			if h := m.partitions.get(log.TopicPartition()); h != nil && h.log == log {
 				return h
@@ -21,6 +21,9 @@ func (m *Manager) newRepairer() *repair.Repairer {
 		},
 	})
 }
+
+// RoomForRepair returns the bytes for which the repair of a log waits, or 0.
+func (m *Manager) RoomForRepair(log *commitlog.Log) int64 { return m.repairer.RoomNeeded(log) }
 
 // RepairState implements repair.Replica.
 func (h *hosted) RepairState() repair.State {

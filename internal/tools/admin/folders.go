@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,13 +18,14 @@ import (
 
 // Folder is a partition's directory on a broker.
 type Folder struct {
-	Broker    int32
-	Path      string
-	Topic     string
-	Partition int32
-	Size      int64
-	OtherID   string // the topic id on disk, if the cluster's topic has another one
-	OnlyCopy  bool   // see cluster.OnlyCopyTag
+	Broker     int32
+	Path       string
+	Topic      string
+	Partition  int32
+	Size       int64
+	OtherID    string // the topic id on disk, if the cluster's topic has another one
+	OnlyCopy   bool   // see cluster.OnlyCopyTag
+	RepairRoom int64  // see cluster.RepairRoomTag
 
 	Truncations []cluster.Truncation
 	Tier        *cluster.TierStatus // nil without tiered storage, and from Apache's brokers
@@ -63,6 +65,9 @@ func decodeFolders(shards []kgo.ResponseShard) (folders []Folder, strays []KeptC
 						}
 						if tag == cluster.TruncationsTag && json.Unmarshal(value, &f.Truncations) != nil {
 							f.Truncations = nil // another server uses the tag
+						}
+						if tag == cluster.RepairRoomTag {
+							f.RepairRoom, _ = strconv.ParseInt(string(value), 10, 64) // 0 if another server uses the tag
 						}
 						if tag == cluster.TierTag && json.Unmarshal(value, &f.Tier) != nil {
 							f.Tier = nil

@@ -43,7 +43,7 @@ func Diagnose(s *admin.ClusterState) Findings {
 		open = s.Readers.Transactions
 	}
 	return slices.Concat(
-		checkIsolation(s), CheckEnsemble(s.Members), checkController(s), checkTruncations(s), checkElections(s), CheckGroups(s, s.Readers),
+		checkIsolation(s), CheckEnsemble(s.Members), checkController(s), checkTruncations(s), checkRepairs(s), checkElections(s), CheckGroups(s, s.Readers),
 		CheckUnresponsive(s.Unresponsive), checkSpace(s.Spaces, s.Unresponsive),
 		checkPartitions(s), checkDirectories(s), checkFolders(s), checkAddresses(s), checkOutdated(s), checkBrokers(s), checkTiers(s), checkStandby(s),
 		checkDeletions(s), checkLimits(s), checkTokens(s), CheckConnections(s.Unreachable, s.Unresponsive), CheckServiceAddresses(s.Displaced),

@@ -124,7 +124,7 @@ func checkPartitions(s *admin.ClusterState) Findings {
 		found.add(Critical, "Partitions with damaged records, which consumers do not get: "+admin.Some(s.Ends.Damaged)+".",
 			"If other brokers have the partition, the leader repairs it by itself. Otherwise the records are lost. "+
 				"Of __consumer_offsets, groups may continue from an earlier offset; of __transaction_state, producers have to "+
-				"start again. The log of the leader names the offsets.").Kind = RecordsLost
+				"start again. The log of the leader names the offsets. "+gapRemedy).Kind = RecordsLost
 	}
 	add(Critical, g.stranded, "Partitions that still have an unresponsive leader, which clients may be unable to use",
 		bringBack(s, brokersOf(g.stranded, func(p *admin.Partition) []int32 { return []int32{p.Leader} }))+

@@ -41,6 +41,19 @@ func checkSpace(spaces []admin.DirSpace, verdict journal.Verdict) Findings {
 	return found
 }
 
+// checkRepairs finds replicas whose missing or damaged segments wait for room.
+func checkRepairs(s *admin.ClusterState) (found Findings) {
+	for _, f := range s.Folders {
+		if f.RepairRoom > 0 && s.Topic(f.Topic) != nil {
+			found.add(Warning, fmt.Sprintf("Broker %d lacks records of %s-%d that another replica has. Its disk cannot spare about %d MB to copy them.",
+				f.Broker, f.Topic, f.Partition, (f.RepairRoom+999_999)/1_000_000),
+				"Make room on that disk, or move the replica; the broker then continues by itself. Until then these records have fewer copies, "+
+					"and consumers stop at them if this broker leads. To give them up on all replicas, use kafka-delete-records.")
+		}
+	}
+	return found.limited()
+}
+
 // forecast adds a finding if a disk will be full within a week.
 func (f *Findings) forecast(disk string, secondsLeft *int64, remedy string) {
 	if secondsLeft == nil || *secondsLeft >= 7*secondsPerDay {

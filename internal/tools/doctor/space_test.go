@@ -109,3 +109,17 @@ func TestOnlyOurCoordinatorsAreAskedForSpace(t *testing.T) {
 		}
 	}
 }
+
+func TestARepairWithoutRoomIsNamed(t *testing.T) {
+	s := &admin.ClusterState{Topics: []admin.Topic{{Name: "t"}}, Folders: []admin.Folder{{Broker: 1, Topic: "t"}, {Broker: 2, Topic: "t", RepairRoom: 17_500_000}}}
+	if found := checkRepairs(s); len(found) != 1 || !strings.Contains(found[0].Problem, "Broker 2 lacks records of t-0") || !strings.Contains(found[0].Problem, "18 MB") {
+		t.Errorf("%+v", found)
+	}
+}
+
+func TestDamageNamesTheWayPastAHole(t *testing.T) {
+	s := &admin.ClusterState{Brokers: []int32{1}, Ends: &admin.Ends{Damaged: []string{"t-0"}}}
+	if found := checkPartitions(s); len(found) != 1 || !strings.Contains(found[0].Remedy, "empty file offset-gaps") {
+		t.Errorf("%+v", found)
+	}
+}

@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/json"
 	"path/filepath"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -89,6 +90,9 @@ func (h *partitionHandlers) describeReplica(log *commitlog.Log, withTier bool) k
 	}
 	if log.OnlyCopy() {
 		partition.UnknownTags.Set(cluster.OnlyCopyTag, nil)
+	}
+	if bytes := h.replicas.RoomForRepair(log); bytes > 0 {
+		partition.UnknownTags.Set(cluster.RepairRoomTag, strconv.AppendInt(nil, bytes, 10))
 	}
 	if withTier {
 		if status := h.tierStatus(log); status != nil {

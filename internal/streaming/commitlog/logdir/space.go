@@ -105,6 +105,19 @@ func (s *space) allows(bytes int64, p Purpose) bool {
 // Room returns how many bytes producers can still write.
 func (d *Directory) Room() int64 { return d.space.room() }
 
+// SpareRoom returns how many bytes work that can wait may write. That leaves producers half as much as the reserve, or
+// a tenth of the volume if the work is modest.
+func (d *Directory) SpareRoom(modest bool) int64 {
+	if d.MeasureSpace(); d.IsFull() {
+		return 0
+	}
+	margin := d.space.reserve.Load() / 2
+	if modest && margin > 0 {
+		margin = max(margin, vfs.VolumeOf(d.FS, d.Path).Total/reserveShare)
+	}
+	return max(d.Room()-margin, 0)
+}
+
 // IsFull reports whether the directory refuses producers.
 func (d *Directory) IsFull() bool { return d.space.full.Load() }
 
