@@ -22,7 +22,7 @@ func (r *Repairer) giveUpBeginning(
 	if state.Committed < damage.Next {
 		return commitlog.ErrMayDiverge
 	}
-	absent := r.noteAbsent(state, tried)
+	absent := r.noteAbsent(log, state, tried)
 	if len(absent) > 0 && (r.ReplicaWait == 0 || r.Now().Sub(tried.absentSince) < r.ReplicaWait) {
 		return errors.New("a replica that may have the records is down")
 	}
@@ -50,7 +50,10 @@ func (r *Repairer) giveUpBeginning(
 
 // noteAbsent returns the replicas that are not alive. Their wait begins again with each change. It runs in any role, so that
 // it overlaps with that of an election.
-func (r *Repairer) noteAbsent(state State, tried *attempts) []cluster.BrokerID {
+func (r *Repairer) noteAbsent(log *commitlog.Log, state State, tried *attempts) []cluster.BrokerID {
+	if len(state.Replicas) == 0 { // it has had no role yet
+		state.Replicas = r.Assigned(log.TopicPartition())
+	}
 	absent := slices.DeleteFunc(slices.Clone(state.Replicas), func(id cluster.BrokerID) bool { return id == r.Self || r.Alive(id) })
 	if !slices.Equal(absent, tried.absent) {
 		tried.absent, tried.absentSince = absent, r.Now()

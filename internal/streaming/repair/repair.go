@@ -42,6 +42,7 @@ type Config struct {
 	Damaged   func() []*commitlog.Log
 	ReplicaOf func(*commitlog.Log) Replica // nil if the broker does not host the log
 	Alive     func(cluster.BrokerID) bool
+	Assigned  func(cluster.TopicPartition) []cluster.BrokerID // the replicas, also of a partition without a leader
 	Connect   Connect
 	Logger    *slog.Logger
 	Now       func() time.Time
@@ -202,7 +203,7 @@ func (s State) agreed() (cluster.Offset, cluster.LeaderEpoch) {
 func (r *Repairer) repair(ctx context.Context, log *commitlog.Log, replica Replica, damage commitlog.Damage, tried *attempts) error {
 	state, repairer := replica.RepairState(), log.Repairer()
 	repairer.Modest = !state.Leads && repairer.IsLostBeginning(damage) // no consumer waits for it
-	r.noteAbsent(state, tried)
+	r.noteAbsent(log, state, tried)
 	if tried.noRoom != nil && repairer.Room() < tried.noRoom.Needs && r.Now().Sub(tried.noRoomAt) < roomPause {
 		return tried.noRoom
 	}

@@ -13,6 +13,10 @@ func (m *Manager) newRepairer() *repair.Repairer {
 	return repair.New(repair.Config{
 		Self: m.config.Self, Damaged: m.config.Logs.Damaged, Alive: m.alive, Logger: m.logger,
 		Connect: repair.Dialer(m.config.Peers, m.config.Self), Now: m.background.Now, ReplicaWait: m.config.RepairWait,
+		Assigned: func(tp cluster.TopicPartition) []cluster.BrokerID {
+			p, _ := m.config.Metadata.Image().Partition(tp)
+			return p.Replicas
+		},
 		ReplicaOf: func(log *commitlog.Log) repair.Replica {
 			if h := m.partitions.get(log.TopicPartition()); h != nil && h.log == log {
 				return h
