@@ -152,6 +152,8 @@ func (s *standbyRun) costOfCopy(ctx context.Context, from, to *fleet.Fleet, begi
 		return nil, err
 	}
 	defer target.Close()
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
 	const warmUps = 2
 	for range warmUps + s.repeat {
 		if err := settleMachine(2 * s.volume << 20); err != nil {
@@ -186,7 +188,7 @@ a->b.topics=copied
 replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy
 emit.heartbeats.enabled=false
 emit.checkpoints.enabled=false
-emit.offset-syncs.enabled=false
+offset.lag.max=1000000
 sync.topic.acls.enabled=false
 replication.factor=1
 offset-syncs.topic.replication.factor=1
