@@ -51,7 +51,6 @@ type conn struct {
 	essential bool           // between brokers: it does not wait for memory, which clients may use up
 	origin    *access.Origin // of the next request; owned by the reader
 	alone     bool           // see Request.Alone; owned by the reader
-	cautious  bool           // see window.go; owned by the reader
 	bare      bool           // see bare.go; owned by the reader
 	incoming  incoming       // the socket as the reader uses it
 	outgoing  transfer       // the writer's current transfer
@@ -67,6 +66,7 @@ type conn struct {
 	halfClosed atomic.Bool                            // see Request.Drain
 	drainable  atomic.Bool                            // see Request.Drainable
 	spared     atomic.Bool                            // others were disconnected since its last records
+	doubles    atomic.Bool                            // it has had an unrepeatable request
 	seesClose  bool                                   // the client reads even if it expects no answer; owned by the reader
 	librdkafka atomic.Bool
 	understudy atomic.Bool // see Request.FromUnderstudy
@@ -77,10 +77,12 @@ type conn struct {
 		queue    []*Request // requests whose answer is not written yet, in order, from head on
 		head     int
 		held     int   // bytes of frames and answers, see memory.go
-		window   int   // how many requests may be read beyond an unrepeatable one
 		err      error // why the connection ended
 		writing  bool  // the writer has taken answers from the queue, and not written them yet
 		draining bool  // reading has stopped; the connection ends when the queue is empty
+
+		unrepeatable int // such requests without an answer
+		window       int // how many requests may be read beyond one of them
 	}
 }
 
@@ -144,7 +146,7 @@ func (c *conn) finish(r *Request, a answer) {
 	next := false
 	if !dead {
 		r.answer = a
-		c.widenLocked(r)
+		c.adaptWindowLocked(r)
 		c.holdLocked(a.memory() - r.held)
 		r.held = a.memory()
 		next = c.mu.head < len(c.mu.queue) && c.mu.queue[c.mu.head] == r && !c.offerLocked(r)
@@ -267,8 +269,8 @@ func (c *conn) serve() error {
 			if err := c.awaitFrame(reader, &idle); err != nil {
 				return err
 			}
-			if c.muted.Load() > 0 {
-				continue // throttled by the response to an earlier request
+			if c.muted.Load() > 0 || c.outsideWindow() {
+				continue // because of an earlier request
 			}
 		}
 		request, err := c.readRequest(reader, clientID)
@@ -300,7 +302,7 @@ func (c *conn) waitForRoom() bool {
 		}
 		ended, idle := c.mu.err != nil || c.mu.draining, c.mu.held == 0
 		c.mu.Unlock()
-		c.alone, c.cautious = false, false
+		c.alone = false
 		if ended || idle || c.essential || !c.server.memory.short() {
 			return !ended
 		}
@@ -311,7 +313,7 @@ func (c *conn) waitForRoom() bool {
 func (c *conn) fullLocked() bool {
 	options, inFlight := &c.server.options, len(c.mu.queue)-c.mu.head
 	return inFlight >= options.MaxInFlight || c.mu.held >= options.MaxInFlightBytes || c.muted.Load() > 0 ||
-		c.alone && (inFlight > 0 || c.mu.held > 0) || c.outsideWindowLocked(inFlight)
+		c.alone && (inFlight > 0 || c.mu.held > 0) || c.outsideWindowLocked()
 }
 
 // idleDeadline renews a connection's deadline. It does so when a quarter of the time has passed, not

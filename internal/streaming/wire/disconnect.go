@@ -107,11 +107,16 @@ func (s *Server) Disconnect(stays func(cluster.TopicPartition) bool) {
 
 // DisconnectOrderly is Disconnect for a machine whose network may be down. A reset is sent once. If it is lost, a client
 // that has nothing to repeat waits for its response even when the network is back. The kernel repeats an orderly close.
+//
+// Producers without idempotence stay connected: this broker may remain their leader, and would store their repetitions.
 func (s *Server) DisconnectOrderly(stays func(cluster.TopicPartition) bool) {
 	s.eachClient(stays, func(c *conn) {
-		if c.hasAnswered() {
+		switch {
+		case c.doubles.Load():
+			c.spared.Store(true)
+		case c.hasAnswered():
 			c.disconnect()
-		} else {
+		default:
 			c.reset() // see ResetConnection
 		}
 	})

@@ -39,14 +39,14 @@ type Request struct {
 	timing  timing
 	rest    func() // see Hold
 
-	unrepeatable bool
-
 	// Guarded by conn.mu.
 	frame    *[]byte // the frame with Body's byte fields, if its buffer is pooled
 	held     int     // bytes of the frame, then of the answer; see memory.go
 	finished bool
 	answer   answer
 	onClose  func()
+
+	unrepeatable bool
 }
 
 // Hold continues a handler with a function that may wait. The later requests of the connection are not

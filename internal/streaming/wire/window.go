@@ -7,26 +7,40 @@ import "time"
 
 const promptAnswer = 25 * time.Millisecond
 
-// Unrepeatable notes that a repetition of the request would take effect again. Only the goroutine that calls the
-// handlers may call it, and before the answer.
+// Unrepeatable notes that a repetition of the request would take effect again. A handler calls it before the answer.
 func (r *Request) Unrepeatable() {
-	if r.conn != nil {
-		r.unrepeatable, r.conn.cautious = true, true
+	if c := r.conn; c != nil {
+		c.doubles.Store(true)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		r.unrepeatable = true
+		c.mu.unrepeatable++
 	}
 }
 
-// widenLocked adapts the window to an answer. It doubles in each round trip, and a late answer closes it.
-func (c *conn) widenLocked(r *Request) {
-	switch {
-	case !r.unrepeatable:
-	case r.timing.answered < promptAnswer:
-		c.mu.window = min(c.mu.window+1, c.server.options.MaxInFlight)
-	default:
+// adaptWindowLocked takes an answer. The window doubles in each round trip, and a late answer closes it.
+func (c *conn) adaptWindowLocked(r *Request) {
+	if !r.unrepeatable {
+		return
+	}
+	c.mu.unrepeatable--
+	if c.mu.window = min(c.mu.window+1, c.server.options.MaxInFlight); r.timing.answered >= promptAnswer {
 		c.mu.window = 0
 	}
 }
 
 // outsideWindowLocked reports whether the reader has to wait for an answer.
-func (c *conn) outsideWindowLocked(inFlight int) bool {
-	return c.cautious && inFlight > 0 && (inFlight > c.mu.window || time.Since(c.mu.queue[c.mu.head].timing.began) >= promptAnswer)
+func (c *conn) outsideWindowLocked() bool {
+	inFlight := c.mu.queue[c.mu.head:]
+	return c.mu.unrepeatable > 0 && len(inFlight) > 0 && (len(inFlight) > c.mu.window || time.Since(inFlight[0].timing.began) >= promptAnswer)
+}
+
+// outsideWindow is for a reader that has waited for a request.
+func (c *conn) outsideWindow() bool {
+	if !c.doubles.Load() {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.outsideWindowLocked()
 }

@@ -8,6 +8,23 @@ import (
 	"time"
 )
 
+func TestAnIsolatedBrokerStillAnswersAnUnrepeatableRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, listener := pipeServer(t, ServerOptions{}, func(s *Server) {
+			s.Handle(3, 0, 12, func(r *Request) {
+				r.Unrepeatable()
+				time.AfterFunc(time.Second, func() { r.Reply(echoTopic(r)) })
+			})
+		})
+		client := listener.dial()
+		defer client.Close()
+		_, _ = client.Write(encodedRequest(metadataRequest("x")))
+		synctest.Wait()
+		server.DisconnectOrderly(nil)
+		readAnswer(t, client)
+	})
+}
+
 func TestUnrepeatableRequestsAreReadOnlyAsFarAsAnswersArePrompt(t *testing.T) {
 	for name, test := range map[string]struct {
 		repeatable      bool
@@ -17,7 +34,7 @@ func TestUnrepeatableRequestsAreReadOnlyAsFarAsAnswersArePrompt(t *testing.T) {
 	}{
 		"prompt answers":            {before: time.Millisecond, finally: time.Millisecond, least: 32, most: 1 << 10},
 		"a backlog of late answers": {before: time.Millisecond, finally: 50 * time.Millisecond, least: 1, most: 1},
-		"answers stop":              {sendEvery: 15 * time.Millisecond, before: time.Millisecond, finally: time.Hour, least: 3, most: 3},
+		"answers stop":              {sendEvery: 15 * time.Millisecond, before: time.Millisecond, finally: time.Hour, least: 2, most: 2},
 		"an idempotent producer":    {repeatable: true, before: time.Hour, finally: time.Hour, least: 32, most: 1 << 10},
 	} {
 		t.Run(name, func(t *testing.T) {
