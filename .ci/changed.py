@@ -26,8 +26,8 @@ def changed_files(commit: str) -> set[str] | None:
 
 
 def imports_by_folder() -> dict[str, set[str]]:
-    """Returns for each package the packages that it or its tests link, including itself."""
-    listed = output("go", "list", "-test", "-f", '{{.Dir}}\t{{.ImportPath}}\t{{join .Deps "\\t"}}', "./...")
+    """Returns for each package the packages that it or its tests import, including itself."""
+    listed = output("go", "list", "-test", "-f", '{{.Dir}}\t{{.ImportPath}}\t{{join .Imports "\\t"}}', "./...")
     rows = [line.split("\t") for line in listed.splitlines()]
     folders = {row[1]: os.path.relpath(os.path.realpath(row[0])) for row in rows}
     imports: dict[str, set[str]] = {}

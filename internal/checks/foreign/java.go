@@ -123,7 +123,7 @@ func Java(ctx context.Context, t testing.TB, set Set, class string, args ...stri
 	t.Helper()
 	dir := jars(t, set)
 	options := []string{
-		"-Xmx256m", "-XX:TieredStopAtLevel=1",
+		"-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC",
 		"-Dlog4j.configuration=file:" + filepath.Join(dir, "log4j.properties"),
 		"-Dlog4j.configurationFile=" + filepath.Join(dir, "log4j2.properties"),
 		"-Dlogback.configurationFile=" + filepath.Join(dir, "logback.xml"),
