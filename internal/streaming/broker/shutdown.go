@@ -35,6 +35,7 @@ func (b *Broker) controlledShutdown(ctx context.Context) {
 	b.replicas.Leave()
 	ctx, stop := b.untilReplaced(ctx)
 	defer stop()
+	b.awaitSuccessors(ctx)
 	for attempt := 1; ; attempt++ {
 		image := b.metadata.Image()
 		remaining, err := b.requestShutdown(ctx)
@@ -61,6 +62,29 @@ func (b *Broker) controlledShutdown(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// successorWaitMax is enough for a follower that has just restarted.
+const successorWaitMax = 2 * time.Second
+
+// awaitSuccessors gives running followers time to join the ISRs that have only this broker. After the first
+// ControlledShutdown, a controller refuses every ISR with this broker in it.
+func (b *Broker) awaitSuccessors(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, min(successorWaitMax, b.config.ControlledShutdownRetryBackoff))
+	defer cancel()
+	_, _ = b.metadata.WaitFor(ctx, func(image *metadata.Image) bool { return b.noOtherLeader(image, b.ledAlone(image)) })
+}
+
+// ledAlone returns the partitions that this broker leads as the only member of the ISR.
+func (b *Broker) ledAlone(image *metadata.Image) (alone []cluster.TopicPartition) {
+	for topic := range image.Topics() {
+		for number, p := range topic.Partitions {
+			if p != nil && p.Leader == b.id && len(p.ISR) == 1 {
+				alone = append(alone, cluster.TopicPartition{Topic: topic.Name, Partition: int32(number)})
+			}
+		}
+	}
+	return alone
 }
 
 // untilReplaced returns a context that ends when this broker is excluded and has nothing to hand

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -69,6 +70,37 @@ func TestBrokersStopThoughTheEnsembleIsGone(t *testing.T) {
 	c.createTopic("orphans", 12, 3, nil)
 	must.NoError(t, ensemble.Stop(t.Context()))
 	c.shutdownTogether()
+}
+
+func TestOnlyMemberWaitsForAFollowerBeforeItStops(t *testing.T) {
+	for name, test := range map[string]struct {
+		isr, offline []int32 // a second later
+		want         time.Duration
+	}{
+		"it joins":      {[]int32{1, 2}, nil, time.Second},
+		"it stops, too": {[]int32{1}, []int32{2}, time.Second},
+		"it lags":       {[]int32{1}, nil, successorWaitMax},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := New(Config{Broker: &config.Broker{ID: 1, ControlledShutdownRetryBackoff: time.Minute}})
+				announce := func(isr, offline []int32) {
+					b.metadata.ApplyUpdateMetadata(&kmsg.UpdateMetadataRequest{
+						Version: 8, LiveBrokers: []kmsg.UpdateMetadataRequestLiveBroker{{ID: 1}, {ID: 2}},
+						TopicStates: []kmsg.UpdateMetadataRequestTopicState{{Topic: "t", PartitionStates: []kmsg.UpdateMetadataRequestTopicPartition{
+							{Leader: 1, ISR: isr, Replicas: []int32{1, 2}, OfflineReplicas: offline},
+						}}},
+					})
+				}
+				announce([]int32{1}, nil)
+				began := time.Now()
+				time.AfterFunc(time.Second, func() { announce(test.isr, test.offline) })
+				if b.awaitSuccessors(t.Context()); time.Since(began) != test.want {
+					t.Errorf("waited for %v, want %v", time.Since(began), test.want)
+				}
+			})
+		})
+	}
 }
 
 func TestIrreplaceable(t *testing.T) {
