@@ -349,6 +349,34 @@ func TestLateReplicaKeepsWhatMayBeCommitted(t *testing.T) {
 	}
 }
 
+// The first leader stops with a record that its successor never gets. Then the whole cluster restarts.
+func TestRecordInFlightAtAnOrderlyStopIsNoLoss(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createTopic("t", 1, 2, nil)
+	c.awaitISR("t", 2)
+	c.write("t", 3)
+	first := c.leader("t", 0)
+	c.brokers[first].controlledShutdown(t.Context())
+	c.awaitISR("t", 1)
+	builder := record.NewBuilder(record.DefaultOptions())
+	builder.Append(1_700_000_000_000, nil, []byte("in flight"))
+	batch, err := builder.Build()
+	must.NoError(t, err)
+	_, err = c.brokers[first].logs.Get(t0).AppendLeader(batch, commitlog.AppendOptions{})
+	must.NoError(t, err)
+	c.shutdown(first)
+	c.write("t", 2)
+	c.stopAll()
+	c.startAll()
+	c.awaitISR("t", 2)
+	if got := c.brokers[first].logs.Get(t0).Truncations(); len(got) != 1 || got[0].Permanent() || got[0].From != 3 || got[0].Path == "" {
+		t.Errorf("%+v", got)
+	}
+	c.check("after the restart", c.reader("t"))
+}
+
 // Broker 1 is the preferred leader. It misses the deletion, or all brokers are killed right after it.
 func TestDeletedRecordsStayDeleted(t *testing.T) {
 	longtest.Slow(t)

@@ -12,6 +12,9 @@ const LogStartTag = 10004
 // OwnFolderTag is another, without a value. The log has lost its end, but not its folder.
 const OwnFolderTag = 10013
 
+// CleanStopTag is another, without a value. The broker's last process has flushed and closed the log.
+const CleanStopTag = 10033
+
 // EpochHistoryTag is a tagged field of an OffsetForLeaderEpoch request, without a value. The leader then also answers
 // for epochs that ended before its log start. Without it, all of these seem to end at the log start, as in Kafka.
 const EpochHistoryTag = 10008

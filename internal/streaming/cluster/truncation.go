@@ -4,6 +4,10 @@ package cluster
 // replica's Truncations, if it has any.
 const TruncationsTag = 10002
 
+// UncommittedTag, without a value, is in a partition of LeaderAndIsr if the receiver's records that the leader lacks were
+// never committed, although the leader epoch follows a gap.
+const UncommittedTag = 10032
+
 // OnlyCopyTag is another such field, without a value. The partition has moved away, and its leader does not confirm
 // that it has the records of this folder.
 const OnlyCopyTag = 10006

@@ -225,6 +225,7 @@ func (l *loader) prepareWriter(clean bool, recoveryPoint, highWatermark cluster.
 	w, segments, end := &l.log.writer, l.published.segments, l.published.end
 	w.publishUnstable()
 	w.inheritedEnd = end
+	w.cleanStop = clean
 	w.startHighWatermark.Store(int64(highWatermark))
 	w.recoveryPoint = min(recoveryPoint, end)
 	w.dirty = !clean && end > segments[0].base

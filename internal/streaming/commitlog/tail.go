@@ -13,3 +13,6 @@ func (l *Log) Tail() cluster.LogTail {
 	}
 	return tail
 }
+
+// StoppedCleanly reports whether the last process has flushed and closed the log.
+func (l *Log) StoppedCleanly() bool { return l.writer.cleanStop }

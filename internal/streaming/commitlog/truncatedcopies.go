@@ -67,7 +67,11 @@ type truncations struct {
 
 	onlyCopy atomic.Bool  // see Log.OnlyCopy
 	aloneTo  atomic.Int64 // see Log.AcknowledgedAlone
+	cleared  atomic.Int32 // see Log.NoteUncommitted
 }
+
+// NoteUncommitted notes, in memory, that the records which the leader of an epoch lacks were never committed.
+func (l *Log) NoteUncommitted(epoch cluster.LeaderEpoch) { l.removed.cleared.Store(int32(epoch)) }
 
 // AcknowledgedAlone notes that producers with acks=1 or 0 will not repeat the records below an offset. The caller makes one
 // call at a time.
@@ -154,7 +158,7 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch clust
 		return nil
 	}
 	last, _ := l.LastEpoch()
-	t.Unproven = t.From >= committed && leaderEpoch.FollowsGap(last)
+	t.Unproven = t.From >= committed && leaderEpoch.FollowsGap(max(last, cluster.LeaderEpoch(l.removed.cleared.Load())))
 	if err := l.removed.pause(t); err != nil {
 		return err
 	}

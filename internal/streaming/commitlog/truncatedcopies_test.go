@@ -58,6 +58,18 @@ func TestRecordsFromBeforeTheStartAreKeptAside(t *testing.T) {
 	if got := l.Truncations(); len(got) != 1 || !got[0].Permanent() || got[0].Path == "" {
 		t.Errorf("after a gap: %+v", got)
 	}
+
+	// The controller's proof holds until the next gap.
+	cleared := last + 1 + cluster.EpochReserve
+	l.NoteUncommitted(cleared)
+	for _, epoch := range []cluster.LeaderEpoch{cleared, cleared + 1, cleared + 1 + cluster.EpochReserve} {
+		at.Add(1)
+		must.NoError(t, l.BeforeTruncation(2, 2, epoch))
+		all := l.Truncations()
+		if got := all[len(all)-1]; got.Path == "" || got.Unproven != (epoch > cleared+1) {
+			t.Errorf("in epoch %d: %+v", epoch, got)
+		}
+	}
 }
 
 // The names are a stored format.

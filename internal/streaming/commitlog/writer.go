@@ -35,4 +35,5 @@ type writer struct {
 	inheritedEnd       cluster.Offset // the records below it are from before the start
 	movedEnd           cluster.Offset // the last move to another directory has fsynced the batches below it
 	dirty              bool           // a clean close would change the files
+	cleanStop          bool           // see StoppedCleanly; constant after loading
 }

@@ -131,6 +131,7 @@ type logEnd struct {
 	offset    cluster.Offset
 	lost      bool // committed records are missing
 	ownFolder bool // see cluster.OwnFolderTag
+	cleanStop bool // see cluster.CleanStopTag
 	// damagedTo is the offset after the last damaged batches of the log. It is not positive if
 	// there are none.
 	damagedTo cluster.Offset
@@ -401,6 +402,7 @@ func (q *inquiries) onLogEnds(event logEndsAnswered) {
 			start: cluster.LogStartIn(&answer.UnknownTags),
 		}
 		_, end.ownFolder = cluster.Tagged(&answer.UnknownTags, cluster.OwnFolderTag)
+		_, end.cleanStop = cluster.Tagged(&answer.UnknownTags, cluster.CleanStopTag)
 		p.inquiry.ends[event.id] = end
 		return true
 	})
@@ -627,6 +629,7 @@ func (q *inquiries) electFurthest(parts []*partition, done func()) {
 		q.states.change(ready, decide, func(o outcome) {
 			if o.written {
 				q.logFurthest(o)
+				o.p.cleared = q.clearReplicas(o.p, &o.before)
 				o.p.inquiry = nil
 			}
 			q.elections.adjusted(o, "furthest log")

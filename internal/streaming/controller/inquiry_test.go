@@ -57,6 +57,9 @@ func logAnswer(id cluster.BrokerID, request *kmsg.ListOffsetsRequest, end logEnd
 		answer.LeaderEpoch, answer.Offset, answer.Timestamp = int32(end.epoch), int64(end.offset), int64(end.damagedTo)
 		answer.UnknownTags.Set(cluster.LogTailTag, end.tail.Encode())
 		answer.UnknownTags.Set(cluster.LogStartTag, cluster.EncodeLogStart(end.start))
+		if end.cleanStop {
+			answer.UnknownTags.Set(cluster.CleanStopTag, nil)
+		}
 		if end.ownFolder {
 			answer.UnknownTags.Set(cluster.OwnFolderTag, nil)
 		}

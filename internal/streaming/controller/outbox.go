@@ -185,7 +185,11 @@ func (o *outbox) leaderAndISRRequest(to cluster.BrokerID, set map[*partition]boo
 			IsNew:               set[p],
 			LeaderRecoveryState: int8(p.state.Recovery),
 		})
-		p.state.Eligible.Tell(&current.PartitionStates[len(current.PartitionStates)-1].UnknownTags)
+		tags := &current.PartitionStates[len(current.PartitionStates)-1].UnknownTags
+		p.state.Eligible.Tell(tags)
+		if p.isCleared(o.brokers[to]) {
+			tags.Set(cluster.UncommittedTag, nil)
+		}
 		leaders[p.state.Leader] = struct{}{}
 	}
 	for _, id := range o.brokerIDs() {

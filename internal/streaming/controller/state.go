@@ -21,6 +21,7 @@ type partition struct {
 	known      bool
 	announced  bool     // this controller has written a state, and told all replicas
 	inquiry    *inquiry // set while all replicas that could lead are suspect; see inquiry.go
+	cleared    clearance
 }
 
 func (p *partition) has(id cluster.BrokerID) bool {

@@ -214,6 +214,7 @@ type ListOffsetsResult struct {
 	Tail        *cluster.LogTail // for the controller; with the earliest offset, the log's history for a follower
 	LogStart    cluster.Offset   // for the controller
 	OwnFolder   bool             // the same
+	CleanStop   bool             // the same
 }
 
 // EndOffsetPart asks for the end offset of an epoch in the leader's log.

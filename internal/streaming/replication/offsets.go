@@ -71,6 +71,7 @@ func (m *Manager) logEnd(tp cluster.TopicPartition) ListOffsetsResult {
 	}
 	result.LeaderEpoch, result.Offset = h.log.LastEpoch()
 	result.Tail, result.LogStart = new(h.log.Tail()), h.log.StartOffset()
+	result.CleanStop = h.log.StoppedCleanly()
 	if h.durable.Load() {
 		// The broker may be elected because of this answer, and is in sync immediately. So the
 		// records must be on disk.

@@ -196,6 +196,9 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 		}
 		return w.decidePartition(topic, id, state, code)
 	}
+	if _, found := cluster.Tagged(&state.UnknownTags, cluster.UncommittedTag); found {
+		next.host.log.NoteUncommitted(next.assignment.LeaderEpoch)
+	}
 	next.host.setJoining(slices.Contains(next.assignment.Adding, m.config.Self))
 	if decision == partition.BecomeLeader {
 		w.leaders = append(w.leaders, next)

@@ -108,6 +108,9 @@ func (h *partitionHandlers) listedOffset(
 	if result.LogStart > 0 {
 		answer.UnknownTags.Set(cluster.LogStartTag, cluster.EncodeLogStart(result.LogStart))
 	}
+	if result.CleanStop {
+		answer.UnknownTags.Set(cluster.CleanStopTag, nil)
+	}
 	if result.OwnFolder {
 		answer.UnknownTags.Set(cluster.OwnFolderTag, nil)
 	}
