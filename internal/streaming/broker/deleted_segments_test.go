@@ -36,6 +36,24 @@ func TestConsumersReadOnWhileTheReplicaWithTheOldestSegmentIsDown(t *testing.T) 
 	c.until("the log names the loss", func() bool { return strings.Contains(c.log.String(), "from=0 start=1 down=[2]") })
 }
 
+func TestALossOnFewerThanMinInsyncReplicasIsNotGivenUp(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createTopic("t", 1, 2, map[string]*string{"segment.bytes": new("100"), "min.insync.replicas": new("2")})
+	c.write("t", 4)
+	c.shutdown(2)
+	c.shutdown(1)
+	must.NoError(t, os.Remove(filepath.Join(c.dir, "1", "log", "t-0", fmt.Sprintf("%020d.log", 0))))
+	c.extra["understudy.election.replica.wait.ms"] = "1"
+	c.start(1)
+	c.until("the leader waits", func() bool { return strings.Contains(c.log.String(), "a replica that may have the records is down") })
+	c.start(2)
+	if got := consume(t, c.client(kgo.ConsumeTopics("t")), 4); got[0].Offset != 0 {
+		t.Errorf("the first record has offset %d", got[0].Offset)
+	}
+}
+
 func TestARepairLeavesTheRoomThatAnOperatorHasMade(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()

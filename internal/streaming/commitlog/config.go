@@ -88,7 +88,7 @@ type LogConfig struct {
 	TierChosen          bool  // the topic sets remote.storage.enable, to either value
 
 	MaxMessageBytes   int32 // max.message.bytes, of a whole batch
-	MinInsyncReplicas int32 // min.insync.replicas; not used here, carried for replication
+	MinInsyncReplicas int32 // min.insync.replicas; not used here, carried for replication and repair
 
 	// Carried for replication, too: {leader,follower}.replication.throttled.replicas.
 	ThrottledLeaders, ThrottledFollowers *quota.Replicas

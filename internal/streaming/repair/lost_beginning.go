@@ -15,7 +15,8 @@ import (
 
 // giveUpBeginning is for a leader that has lost its first segments. It moves the start to the first offset that another
 // replica has, or after the damage. All of them must answer, because followers delete what is before their leader's start.
-// Consumers cannot read meanwhile, so those that are not alive get only ReplicaWait.
+// Consumers cannot read meanwhile, so those that are not alive get only ReplicaWait, unless fewer than min.insync.replicas
+// are left: records with acks=all survive a loss on so few.
 func (r *Repairer) giveUpBeginning(
 	ctx context.Context, log *commitlog.Log, state State, other peers.Partition, damage commitlog.Damage, tried *attempts,
 ) error {
@@ -23,7 +24,8 @@ func (r *Repairer) giveUpBeginning(
 		return commitlog.ErrMayDiverge
 	}
 	absent := r.noteAbsent(log, state, tried)
-	if len(absent) > 0 && (r.ReplicaWait == 0 || r.Now().Sub(tried.absentSince) < r.ReplicaWait) {
+	tooFew := len(state.Replicas)-len(absent) < int(log.Config().MinInsyncReplicas)
+	if len(absent) > 0 && (tooFew || r.ReplicaWait == 0 || r.Now().Sub(tried.absentSince) < r.ReplicaWait) {
 		return errors.New("a replica that may have the records is down")
 	}
 	from, first := log.StartOffset(), damage.Next
