@@ -100,6 +100,18 @@ func TestOldLaggingFollowerOpens(t *testing.T) {
 	}
 }
 
+// TestOldRetentionStays starts a broker with three records, whose last start has had log.retention.hours=876000.
+func TestOldRetentionStays(t *testing.T) {
+	longtest.Slow(t)
+	dir := t.TempDir()
+	unpack(t, "698e4117", "start", dir)
+	expectStart(t, Config{Data: dir}, "it is 876000 until you give another value")
+	consumer := client(t, kgo.SeedBrokers(start(t, Config{Data: dir}).Kafka()...), kgo.ConsumeTopics("old"))
+	if records := consumer.PollFetches(t.Context()).Records(); len(records) != 3 {
+		t.Errorf("read %d records", len(records))
+	}
+}
+
 // TestOldStandbyOpens starts a standby with three records whose source is gone, before and after its failover.
 func TestOldStandbyOpens(t *testing.T) {
 	longtest.Slow(t)
