@@ -39,13 +39,15 @@ func TestConsumersReadOnWhileTheReplicaWithTheOldestSegmentIsDown(t *testing.T) 
 func TestALossOnFewerThanMinInsyncReplicasIsNotGivenUp(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()
-	c := newPastCluster(t, 2)
-	c.createTopic("t", 1, 2, map[string]*string{"segment.bytes": new("100"), "min.insync.replicas": new("2")})
+	c := newPastCluster(t, 3)
+	c.createTopic("t", 1, 3, map[string]*string{"segment.bytes": new("100"), "min.insync.replicas": new("2")})
+	c.shutdown(3) // it lacks the records, but has not lost them
 	c.write("t", 4)
 	c.shutdown(2)
 	c.shutdown(1)
 	must.NoError(t, os.Remove(filepath.Join(c.dir, "1", "log", "t-0", fmt.Sprintf("%020d.log", 0))))
 	c.extra["understudy.election.replica.wait.ms"] = "1"
+	c.start(3)
 	c.start(1)
 	c.until("the leader waits", func() bool { return strings.Contains(c.log.String(), "a replica that may have the records is down") })
 	c.start(2)

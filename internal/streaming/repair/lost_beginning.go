@@ -13,10 +13,12 @@ import (
 	"understudy/internal/streaming/peers"
 )
 
+var errHolderDown = errors.New("a replica that may have the records is down")
+
 // giveUpBeginning is for a leader that has lost its first segments. It moves the start to the first offset that another
 // replica has, or after the damage. All of them must answer, because followers delete what is before their leader's start.
 // Consumers cannot read meanwhile, so those that are not alive get only ReplicaWait, unless fewer than min.insync.replicas
-// are left: records with acks=all survive a loss on so few.
+// have lost the records: those with acks=all survive a loss on so few.
 func (r *Repairer) giveUpBeginning(
 	ctx context.Context, log *commitlog.Log, state State, other peers.Partition, damage commitlog.Damage, tried *attempts,
 ) error {
@@ -24,22 +26,27 @@ func (r *Repairer) giveUpBeginning(
 		return commitlog.ErrMayDiverge
 	}
 	absent := r.noteAbsent(log, state, tried)
-	tooFew := len(state.Replicas)-len(absent) < int(log.Config().MinInsyncReplicas)
-	if len(absent) > 0 && (tooFew || r.ReplicaWait == 0 || r.Now().Sub(tried.absentSince) < r.ReplicaWait) {
-		return errors.New("a replica that may have the records is down")
+	if len(absent) > 0 && (r.ReplicaWait == 0 || r.Now().Sub(tried.absentSince) < r.ReplicaWait) {
+		return errHolderDown
 	}
-	from, first := log.StartOffset(), damage.Next
+	from, first, losers := log.StartOffset(), damage.Next, int32(1)
 	for _, id := range state.Replicas {
 		if id == r.Self || slices.Contains(absent, id) {
 			continue
 		}
 		err := r.visit(ctx, id, other, func(source peers.Partition) (err error) {
+			if _, _, err := source.Fetch(ctx, damage.Next, 1); err == nil { // one that lags has never had them
+				losers++
+			}
 			first, err = firstOffsetOf(ctx, source, from, first)
 			return err
 		})
 		if err != nil {
 			return err
 		}
+	}
+	if len(absent) > 0 && losers < log.Config().MinInsyncReplicas {
+		return errHolderDown
 	}
 	err := log.Repairer().SkipLostBeginning(first)
 	if err == nil && from < first && len(absent) > 0 {
