@@ -152,8 +152,6 @@ func (s *standbyRun) costOfCopy(ctx context.Context, from, to *fleet.Fleet, begi
 		return nil, err
 	}
 	defer target.Close()
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
-	defer cancel()
 	const warmUps = 2
 	for range warmUps + s.repeat {
 		if err := settleMachine(2 * s.volume << 20); err != nil {
