@@ -17,8 +17,8 @@ var errHolderDown = errors.New("a replica that may have the records is down")
 
 // giveUpBeginning is for a leader that has lost its first segments. It moves the start to the first offset that another
 // replica has, or after the damage. All of them must answer, because followers delete what is before their leader's start.
-// Consumers cannot read meanwhile, so those that are not alive get only ReplicaWait, unless fewer than min.insync.replicas
-// have lost the records: those with acks=all survive a loss on so few.
+// Consumers cannot read meanwhile, so the leader waits only ReplicaWait for an offline replica. It waits without a limit if
+// fewer than min.insync.replicas have lost the records, because acks=all promises to survive that.
 func (r *Repairer) giveUpBeginning(
 	ctx context.Context, log *commitlog.Log, state State, other peers.Partition, damage commitlog.Damage, tried *attempts,
 ) error {
