@@ -64,7 +64,8 @@ import (
 //   - Only an unclean election takes place before a member has answered: a replica in the ISR, or one that has stayed
 //     eligible (outside_isr.go). A member whose process has kept running ends the wait for absent replicas.
 //   - The controller waits for missing replicas for Settings.ReplicaWait. Most restarts lose nothing, and
-//     the missing replica may never return. The wait begins again with each replica that returns.
+//     the missing replica may never return. The wait begins again with each replica that returns. If all members are back,
+//     and two of them are whole, it waits for no other replica. A single one may have an older copy of its disk.
 //   - It waits longer (longWait) for a replica that is registered and has not answered: a broker
 //     answers only after it has opened its partitions. It also waits longer if the ISR seems outdated,
 //     because a log outside it goes further (see seemsCurrent) or a broker knows later epochs than the ensemble. And it
@@ -493,9 +494,12 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 	}
 	isrCurrent := slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return p.seemsCurrent(id, candidates[0]) })
 	wait := q.wait
-	if silent || memberMayRun || !isrCurrent || q.epochFloor() > 0 {
+	switch {
+	case silent || memberMayRun || !isrCurrent || q.epochFloor() > 0:
 		wait *= longWait
-	} else {
+	case len(filter(candidates, p.wholeMember)) > 1 && !slices.ContainsFunc(slices.Concat(p.state.ISR, p.state.Eligible.Replicas), p.inquiry.lacksAnswer):
+		wait = 0
+	default:
 		wait -= q.waitedBefore(p, candidates)
 	}
 	switch rivals := q.needsUncleanInquiry(p); {
