@@ -24,8 +24,10 @@ func (c *Controller) startDrain(drain *Drain, request *item) {
 		ctx, cancel := c.runner.WithTimeout(session, drain.limit)
 		defer cancel()
 		// Leaders that are ahead can take seconds. Until they are ready, the other partitions take records.
-		c.drain(ctx, drain, next.epoch, func(leader *drainedLeader) []*partition { return leader.ahead })
-		c.drain(ctx, drain, next.epoch, func(leader *drainedLeader) []*partition { return leader.all })
+		ahead := func(leader *drainedLeader) []*partition { return leader.ahead }
+		c.drain(ctx, drain, next.epoch, cluster.PaceTimestamp, ahead)
+		c.drain(ctx, drain, next.epoch, cluster.DrainTimestamp, ahead)
+		c.drain(ctx, drain, next.epoch, cluster.DrainTimestamp, func(leader *drainedLeader) []*partition { return leader.all })
 		if !c.inbox.push(next) {
 			next.answer(next.refuse)
 		}
@@ -38,13 +40,13 @@ func (c *Controller) startDrain(drain *Drain, request *item) {
 }
 
 // drain asks all leaders again until none lags, which also renews their leases.
-func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.ControllerEpoch, of func(*drainedLeader) []*partition) {
+func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.ControllerEpoch, question int64, of func(*drainedLeader) []*partition) {
 	retry := background.Retry{First: time.Millisecond, Last: 50 * time.Millisecond}
 	for ctx.Err() == nil && c.Active() && c.Epoch() == term {
 		c.runner.Each(len(drain.leaders), len(drain.leaders), func(i int) {
 			leader := drain.leaders[i]
 			if leader.lags = false; !leader.fails && len(of(leader)) > 0 {
-				leader.lags, leader.fails = c.askToDrain(ctx, leader, of(leader))
+				leader.lags, leader.fails = c.askToDrain(ctx, leader, askLogs(of(leader), question))
 			}
 		})
 		if !slices.ContainsFunc(drain.leaders, func(leader *drainedLeader) bool { return leader.lags }) {
@@ -55,7 +57,7 @@ func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.Contr
 }
 
 // askToDrain has a connection of its own, so that it delays no LeaderAndIsr.
-func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, parts []*partition) (lags, fails bool) {
+func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, request *kmsg.ListOffsetsRequest) (lags, fails bool) {
 	ctx, cancel := c.runner.WithTimeout(ctx, drainAnswerMax)
 	defer cancel()
 	if leader.client == nil {
@@ -66,7 +68,7 @@ func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, part
 		}
 		leader.client = client
 	}
-	response, err := leader.client.Do(ctx, askLogs(parts, cluster.DrainTimestamp))
+	response, err := leader.client.Do(ctx, request)
 	if err != nil {
 		return false, true
 	}

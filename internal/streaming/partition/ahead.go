@@ -13,7 +13,8 @@ import (
 //   - While no follower has records of some age, the leader outruns them. The caller then delays acknowledgements.
 //   - If a follower's lag lasts, the leader has the partition's state say so, and the controller prefers other followers.
 //     If all lag, it replaces the leader no sooner than Kafka's would, and acknowledgements need no delay.
-//   - Before a planned election, the leader drains: it takes no such records until the followers have all.
+//   - Before a planned election, the leader drains: it takes no such records until the followers have all. If they
+//     lag, it first paces the producers, so that this pause is short.
 type lead struct {
 	end    cluster.Offset // after the last of the records
 	due    cluster.Offset // after the last one that a follower should have by now
@@ -22,6 +23,13 @@ type lead struct {
 	scales      []scale            // of the followers that have lagged recently
 	aheadOf     []cluster.BrokerID // those whose scales are tipped
 	drainsUntil Instant
+	pace        pace
+}
+
+// pace limits the bytes that the ISR lacks. The limit falls evenly from their first count to nothing.
+type pace struct {
+	since, until Instant
+	first, room  int64
 }
 
 // scale counts the calls of Weigh at which a follower has lagged.
@@ -45,9 +53,10 @@ const (
 	calmCalls  = 10
 )
 
-// AppendedAlone notes the end of records with acks=1. The caller then calls Age.
-func (r *Replica) AppendedAlone(end cluster.Offset, now Instant) {
+// AppendedAlone notes the end and size of records with acks=1. The caller then calls Age.
+func (r *Replica) AppendedAlone(end cluster.Offset, size int, now Instant) {
 	l := &r.lead
+	l.pace.room -= int64(size)
 	if len(l.recent) == 0 || now-l.recent[len(l.recent)-1].at >= leadMarkEvery {
 		l.recent = append(l.recent, leadMark{at: now})
 	}
@@ -113,13 +122,38 @@ func (r *Replica) Weigh(mayAdd bool) *Change {
 	return r.propose(restate, slices.Clone(r.isr.committed))
 }
 
+// Copied returns the offset below which the whole ISR has the records.
+func (r *Replica) Copied() cluster.Offset {
+	copied := r.logEnd
+	for _, id := range r.isr.maximal() {
+		if id != r.settings.Self {
+			copied = min(copied, r.FollowerEnd(id))
+		}
+	}
+	return max(copied, r.highWatermark)
+}
+
+// Pace is called regularly, with the bytes after Copied. It reports whether the ISR has the records that are due, or the
+// time is over.
+func (r *Replica) Pace(now Instant, backlog int64) (done bool) {
+	p := &r.lead.pace
+	if now >= p.until {
+		p.since, p.first = now, backlog
+	}
+	left := max(0, 1-float64(now-p.since)/float64(cluster.PaceTime))
+	p.until, p.room = now.Add(cluster.DrainLease), int64(left*float64(p.first))-backlog
+	return left == 0 || r.Copied() >= r.lead.due
+}
+
+// Paced reports whether acknowledgements have to wait for the next Pace.
+func (r *Replica) Paced(now Instant) bool { return now < r.lead.pace.until && r.lead.pace.room < 0 }
+
 // Drain has a leader take no records with acks=1 until an instant, or until it follows. It reports whether the whole ISR
 // has those that it took, and their producers are answered. The caller excludes appends.
 func (r *Replica) Drain(until Instant) (drained bool) {
 	r.lead.drainsUntil = until
-	lacks := func(id cluster.BrokerID) bool { return id != r.settings.Self && r.FollowerEnd(id) < r.lead.end }
 	unanswered := r.waiting.len() > 0 && r.waiting.entries[r.waiting.first].required <= r.lead.end
-	return r.highWatermark >= r.lead.end || !unanswered && !slices.ContainsFunc(r.isr.maximal(), lacks)
+	return r.highWatermark >= r.lead.end || !unanswered && r.Copied() >= r.lead.end
 }
 
 // Draining reports whether the time of the last Drain lasts.

@@ -14,7 +14,7 @@ import (
 func outrunning(t *testing.T) *Replica {
 	r := leaderOf(t, 0, 1, 2, 3)
 	r.Appended(10, at(second))
-	r.AppendedAlone(10, second)
+	r.AppendedAlone(10, 1000, second)
 	if r.Age(second, time.Millisecond) || !r.Age(2*second, time.Millisecond) || !r.Outruns() {
 		t.Fatal("the records are not due after the limit, or before it")
 	}
@@ -100,6 +100,38 @@ func TestDrainWaitsForTheWholeISR(t *testing.T) {
 	}
 	if r.MakeFollower(assign(2, 6, 12, 1, 2, 3)); r.Draining(2 * second) {
 		t.Error("the next leadership would begin with a drain")
+	}
+}
+
+func TestPaceLetsTheBacklogFallEvenly(t *testing.T) {
+	r := outrunning(t)
+	if r.Pace(2*second, 1000) || r.Paced(2*second) {
+		t.Fatal("it is done, or holds producers before they have added anything")
+	}
+	r.Appended(11, at(2*second))
+	r.AppendedAlone(11, 100, 2*second)
+	for _, c := range []struct {
+		at          Instant
+		backlog     int64
+		paced, done bool
+	}{
+		{3 * second, 950, true, false},
+		{5 * second, 690, false, false},
+		{7 * second, 510, true, false},
+		{9 * second, 100, false, false},
+		{11 * second, 110, true, false},
+		{12 * second, 110, true, true},
+	} {
+		if done := r.Pace(c.at, c.backlog); done != c.done || r.Paced(c.at) != c.paced {
+			t.Errorf("%+v: done %t, paced %t", c, done, r.Paced(c.at))
+		}
+	}
+	if r.Paced(15 * second) {
+		t.Error("producers wait although the controller has gone")
+	}
+	fetched(r, 2, 10, 16*second)
+	if fetched(r, 3, 10, 16*second); !r.Pace(16*second, 100) {
+		t.Error("the followers have all that is due")
 	}
 }
 

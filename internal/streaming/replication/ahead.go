@@ -58,6 +58,20 @@ func (h *hosted) mayStayLocked(status *health.Status) bool {
 	return status.Standing == cluster.Trusted && !status.Contested || status.Unopposed || slices.ContainsFunc(h.replica.ISR(), confirms)
 }
 
+// pace answers cluster.PaceTimestamp.
+func (h *hosted) pace() error {
+	h.mu.Lock()
+	copied := h.replica.Copied()
+	h.mu.Unlock()
+	backlog := h.log.BytesFrom(copied)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.replica.IsLeader() && !h.replica.Pace(h.m.now(), backlog) {
+		return kerr.OffsetNotAvailable
+	}
+	return nil
+}
+
 // drain answers cluster.DrainTimestamp.
 func (h *hosted) drain() error {
 	h.role.Lock() // no append is in progress below

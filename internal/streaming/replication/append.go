@@ -193,7 +193,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		effects.submit(h, h.replica.AcknowledgedAlone(info.Last+1, &env))
 	}
 	if alone {
-		h.replica.AppendedAlone(info.Last+1, env.Now)
+		h.replica.AppendedAlone(info.Last+1, len(op.request.Parts[part].Records), env.Now)
 	}
 	if op.request.Acks == AcksLeader {
 		token.doubt = op.m.doubt()

@@ -157,7 +157,10 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 	if err != nil {
 		return failed(err)
 	}
-	if part.Timestamp == cluster.DrainTimestamp {
+	switch part.Timestamp {
+	case cluster.PaceTimestamp:
+		return failed(h.pace())
+	case cluster.DrainTimestamp:
 		return failed(h.drain())
 	}
 	h.mu.Lock()
