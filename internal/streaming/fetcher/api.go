@@ -2,7 +2,7 @@
 // the leaders, the fetch sessions, and the retries. A Source says where the records come from, and a Sink takes those
 // of one partition.
 //
-// The order of locks is Set.mu, fetcher.mu.
+// The order of locks is exchange.mu, Set.mu, fetcher.mu.
 package fetcher
 
 import (
@@ -33,6 +33,8 @@ type Config struct {
 	CheckEvery                                 time.Duration // while a response is overdue: see Set.Stalled
 	// Sessionless gives a sink every response. With a session, it gets only those with news for it.
 	Sessionless bool
+	// Prompt promises that no sink's Take waits, as with a Replica. The connection's reader then calls it.
+	Prompt bool
 	// OnDenied is called when a leader denies the user a fetch. It must not wait, and may be nil.
 	OnDenied func(leader cluster.BrokerID)
 }

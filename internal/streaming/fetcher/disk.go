@@ -83,13 +83,20 @@ func (f *fetcher) syncFollowed() {
 func (f *fetcher) buildSynced() *kmsg.FetchRequest {
 	for {
 		f.syncFollowed()
-		f.mu.Lock()
-		if len(f.unsynced) == 0 {
-			defer f.mu.Unlock()
-			return f.buildLocked()
+		if request := f.buildIfSynced(); request != nil {
+			return request
 		}
-		f.mu.Unlock()
 	}
+}
+
+// buildIfSynced returns nil if a log needs an fsync first.
+func (f *fetcher) buildIfSynced() *kmsg.FetchRequest {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.unsynced) > 0 {
+		return nil
+	}
+	return f.buildLocked()
 }
 
 // noteUnsyncedLocked has a partition's log fsynced before the next request, if necessary.

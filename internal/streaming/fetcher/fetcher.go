@@ -3,13 +3,10 @@ package fetcher
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
@@ -78,7 +75,7 @@ type fetcher struct {
 	endpoint cluster.Endpoint
 	answered time.Time // see Set.AnsweredAt
 
-	// Used by the loop alone.
+	// Used by the loop alone, or in its place under exchange.mu.
 
 	client       peers.Connection
 	next         nextConnection
@@ -227,11 +224,7 @@ func (f *fetcher) run(ctx context.Context) {
 			f.pause(ctx)
 			continue
 		}
-		response, err := f.exchange(ctx, f.buildSynced())
-		if err == nil {
-			err = f.process(ctx, response)
-		}
-		if err != nil && !errors.Is(err, errPreempted) && ctx.Err() == nil {
+		if err := f.fetch(ctx); err != nil && !errors.Is(err, errPreempted) && ctx.Err() == nil {
 			f.fail("fetch failed", err)
 			f.pause(ctx)
 		}
@@ -310,62 +303,4 @@ func (f *fetcher) fail(what string, err error) {
 	}
 	f.logger.Log(context.Background(), level, what, "err", err)
 	f.disconnect()
-}
-
-var errPreempted = errors.New("the fetch was interrupted to add partitions")
-
-// exchange sends a request and waits for the answer. If the request does not name all partitions
-// that are ready, it waits only for the grace, and then until another connection replaces this one.
-func (f *fetcher) exchange(ctx context.Context, request *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
-	var response kmsg.Response
-	var err error
-	answered := make(chan struct{})
-	f.client.Start(request, func(got kmsg.Response, failed error) {
-		response, err = got, failed
-		close(answered)
-	})
-	runner, interval := f.Runner, f.CheckEvery
-	deadline := runner.Now().Add(f.Timeout + f.MaxWait)
-	var grace time.Time // when to dial
-	preempting := false
-	defer f.next.discard()
-	for check := runner.Now().Add(interval); ; {
-		runner.Wait(ctx, earlier(earlier(deadline, grace), check), answered, f.wake.Ready())
-		select {
-		case <-answered:
-			if err != nil {
-				return nil, err
-			}
-			f.stall.end()
-			return response.(*kmsg.FetchResponse), nil
-		default:
-		}
-		now := runner.Now()
-		switch client, failed := f.next.take(); {
-		case client != nil:
-			f.disconnect()
-			f.client = client
-			return nil, errPreempted
-		case ctx.Err() != nil:
-			return nil, ctx.Err()
-		case failed != nil:
-			grace = now.Add(interval)
-		case !grace.IsZero() && !now.Before(grace):
-			f.dial(ctx, replacementTimeout)
-			grace = time.Time{}
-		case !now.Before(deadline):
-			return nil, fmt.Errorf("broker %d did not answer a fetch within %v", f.key.leader, f.Timeout)
-		case !now.Before(check):
-			f.stall.check(f.client.Received(), int(f.MaxWait/interval))
-			check = now.Add(interval)
-		}
-		f.mu.Lock()
-		if len(f.parts) == 0 {
-			f.stall.end()
-		}
-		if f.urgent && !preempting {
-			grace, preempting = now.Add(f.grace), true
-		}
-		f.mu.Unlock()
-	}
 }

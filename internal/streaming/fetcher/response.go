@@ -13,14 +13,20 @@ import (
 	"understudy/internal/streaming/peers"
 )
 
-// process handles a response. After an error the caller closes the connection.
-//
-// The connection may reuse one buffer, so the records of the response are valid until the next request.
-// That is why process asks the leader for other offsets only after it has appended all records.
-func (f *fetcher) process(ctx context.Context, response *kmsg.FetchResponse) error {
+// rest is the work of a response that has to wait. The connection may reuse one buffer, so the leader is asked for
+// other offsets only after all records are appended.
+type rest struct {
+	outOfRange []*fetchState
+	pause      time.Duration
+}
+
+func (r rest) waits() bool { return len(r.outOfRange) > 0 || r.pause >= diskPauseMin }
+
+// take gives a response to the sinks.
+func (f *fetcher) take(response *kmsg.FetchResponse) (r rest, err error) {
 	if code := response.ErrorCode; code != 0 {
 		f.sessionID, f.sessionEpoch = 0, 0
-		return kerr.ErrorForCode(code)
+		return r, kerr.ErrorForCode(code)
 	}
 	f.retry.Succeeded()
 	switch {
@@ -31,8 +37,6 @@ func (f *fetcher) process(ctx context.Context, response *kmsg.FetchResponse) err
 	default:
 		f.sessionID, f.sessionEpoch = response.SessionID, f.sessionEpoch+1
 	}
-	var outOfRange []*fetchState
-	var pause time.Duration
 	for i := range response.Topics {
 		topic := &response.Topics[i]
 		for p := range topic.Partitions {
@@ -41,26 +45,36 @@ func (f *fetcher) process(ctx context.Context, response *kmsg.FetchResponse) err
 			switch {
 			case state == nil:
 			case part.ErrorCode == kerr.OffsetOutOfRange.Code:
-				outOfRange = append(outOfRange, state)
+				r.outOfRange = append(r.outOfRange, state)
 			default:
 				next, err := state.Sink.Take(Fetched{part, state.next, f.asked, f.breaks})
 				f.continueFrom(state, next, part.HighWatermark, err)
 				if state.replica != nil {
-					pause += f.slowPartition(state, state.replica.Log().Backpressure(len(part.RecordBatches)))
+					r.pause += f.slowPartition(state, state.replica.Log().Backpressure(len(part.RecordBatches)))
 				}
 			}
 		}
 	}
-	for _, state := range outOfRange {
+	if len(r.outOfRange) == 0 {
+		f.noteAnswered()
+	}
+	return r, nil
+}
+
+func (f *fetcher) finish(ctx context.Context, r rest) {
+	for _, state := range r.outOfRange {
 		leader := peers.Partition{Ask: f.ask, TP: state.TP, Epoch: state.Epoch, Replica: f.ReplicaID}
 		next, err := state.Sink.OutOfRange(ctx, state.next, leader)
 		f.continueFrom(state, next, 0, err)
 	}
+	f.noteAnswered()
+	PauseForDisk(ctx, f.Runner, r.pause)
+}
+
+func (f *fetcher) noteAnswered() {
 	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.answered = f.asked
-	f.mu.Unlock()
-	PauseForDisk(ctx, f.Runner, pause)
-	return nil
 }
 
 // ask uses the fetcher's connection between two fetches.

@@ -1,0 +1,125 @@
+package fetcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/peers"
+)
+
+var errPreempted = errors.New("the fetch was interrupted to add partitions")
+
+// exchange is a series of requests on one connection. The loop sends the first, and then only watches. With
+// Config.Prompt, the connection's reader handles each response and sends the next request, until something has to wait.
+// To wake the loop for each response would cost a tenth of a broker's work at ordinary rates.
+type exchange struct {
+	f      *fetcher
+	client peers.Connection
+	ended  chan struct{}
+
+	mu   sync.Mutex // its holder owns the loop's fields of the fetcher
+	last bool       // no further request follows
+	over bool       // a response is ignored
+
+	response *kmsg.FetchResponse // one that the loop has to take
+	rest     rest
+	err      error
+}
+
+// fetch runs an exchange, and does what it has left. After an error the caller closes the connection.
+func (f *fetcher) fetch(ctx context.Context) error {
+	x := &exchange{f: f, client: f.client, ended: make(chan struct{})}
+	x.client.Start(f.buildSynced(), x.answered)
+	err := x.watch(ctx)
+	if err == nil && x.response != nil {
+		x.rest, err = f.take(x.response)
+	}
+	if err == nil {
+		f.finish(ctx, x.rest)
+	}
+	return err
+}
+
+func (x *exchange) answered(response kmsg.Response, err error) {
+	if next := x.handle(response, err); next != nil {
+		x.client.Start(next, x.answered)
+	}
+}
+
+// handle returns the next request, or ends the exchange.
+func (x *exchange) handle(response kmsg.Response, err error) (next *kmsg.FetchRequest) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.over {
+		return nil
+	}
+	f := x.f
+	if x.err = err; err == nil {
+		f.stall.end()
+		x.response = response.(*kmsg.FetchResponse)
+	}
+	if err == nil && f.Prompt {
+		x.rest, x.err = f.take(x.response)
+		x.response = nil
+		if x.err == nil && !x.rest.waits() && !x.last && f.anyReady() {
+			next = f.buildIfSynced()
+		}
+	}
+	if next == nil {
+		x.over = true
+		close(x.ended)
+	}
+	return next
+}
+
+// watch waits for the end of the exchange. If a request does not name all partitions that are ready, it waits only for
+// the grace, and then until another connection replaces this one.
+func (x *exchange) watch(ctx context.Context) error {
+	f, runner, interval := x.f, x.f.Runner, x.f.CheckEvery
+	var grace time.Time // when to dial
+	defer f.next.discard()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	defer func() { x.over = true }()
+	deadline := func() time.Time { return f.asked.Add(f.Timeout + f.MaxWait) }
+	for check := runner.NextTick(runner.Now(), interval); ; {
+		until := earlier(earlier(deadline(), grace), check)
+		x.mu.Unlock()
+		runner.Wait(ctx, until, x.ended, f.wake.Ready())
+		if x.mu.Lock(); x.over {
+			return x.err
+		}
+		now := runner.Now()
+		switch client, failed := f.next.take(); {
+		case client != nil:
+			f.disconnect()
+			f.client = client
+			return errPreempted
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case failed != nil:
+			grace = now.Add(interval)
+		case !grace.IsZero() && !now.Before(grace):
+			f.dial(ctx, replacementTimeout)
+			grace = time.Time{}
+		case !now.Before(deadline()):
+			return fmt.Errorf("broker %d did not answer a fetch within %v", f.key.leader, f.Timeout)
+		case !now.Before(check):
+			f.stall.check(f.client.Received(), int(f.MaxWait/interval))
+			check = runner.NextTick(now, interval)
+		}
+		f.mu.Lock()
+		if len(f.parts) == 0 {
+			f.stall.end()
+		}
+		if f.urgent && !x.last {
+			grace, x.last = now.Add(f.grace), true
+		}
+		f.mu.Unlock()
+	}
+}
