@@ -127,7 +127,11 @@ func (f *fetcher) continueFrom(state *fetchState, next Position, highWatermark i
 func (f *fetcher) partFailedLocked(state *fetchState, err error) {
 	tp := state.TP
 	if state.replica != nil && state.replica.Ends(err) {
-		f.logger.Info("fetching stopped", "topic", tp.Topic, "partition", tp.Partition, "leaderEpoch", state.Epoch, "err", err)
+		level := slog.LevelInfo
+		if errors.Is(err, kerr.FencedLeaderEpoch) { // the leader has heard of an election first
+			level = slog.LevelDebug
+		}
+		f.logger.Log(context.Background(), level, "fetching stopped", "topic", tp.Topic, "partition", tp.Partition, "leaderEpoch", state.Epoch, "err", err)
 		f.removeLocked(tp)
 		return
 	}
