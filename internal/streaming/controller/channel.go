@@ -29,9 +29,9 @@ import (
 const (
 	refusalsNeeded = 2
 	redialLast     = time.Second
-	// Up to hurriedRefusals, the channel asks the ensemble again without a pause. The ensemble needs a few
-	// round trips to commit that a connection is lost, and clients are waiting.
-	hurriedRefusals = 5
+	// Up to hurriedAttempts, the channel dials and asks the ensemble again without a pause. The ensemble needs a
+	// few round trips to commit that a connection is lost, and clients are waiting.
+	hurriedAttempts = 6
 	// hangUpsOfDeath is how many short connections a dying process can end: the one that it had, and
 	// one that its port still accepted. After more, the channel pauses. The other end may be a proxy
 	// whose broker is down.
@@ -214,7 +214,7 @@ func (ch *channel) connect() peers.Connection {
 	ch.works.Store(false)
 	refusals, redial := 0, newRedial()
 	var absence registry.Absence
-	for ch.ctx.Err() == nil {
+	for attempts := 1; ch.ctx.Err() == nil; attempts++ {
 		ctx, cancel := ch.runner.WithTimeout(ch.ctx, ch.settings.SocketTimeout)
 		client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{Broker: new(int32(ch.broker))})
 		cancel()
@@ -239,7 +239,7 @@ func (ch *channel) connect() peers.Connection {
 		if absence.Observe(presence, ch.runner.Now()) >= registry.DeathGrace {
 			ch.post(brokerDied{ch.broker, ch.brokerEpoch})
 		}
-		if ended || !ch.reached || refusals < refusalsNeeded || refusals > hurriedRefusals {
+		if ended || !ch.reached || attempts > hurriedAttempts {
 			background.Sleep(ch.ctx, ch.runner, redial.Next())
 		}
 	}

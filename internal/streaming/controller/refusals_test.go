@@ -18,7 +18,6 @@ import (
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/wire"
@@ -203,7 +202,7 @@ func TestDeathSoonAfterTheFirstConnection(t *testing.T) {
 		died := time.Now()
 		go ch.run()
 		defer ch.close()
-		if took := (<-reported).Sub(died); took != health.Redial {
+		if took := (<-reported).Sub(died); took != 0 {
 			t.Errorf("reported after %v", took)
 		}
 	})
