@@ -92,7 +92,7 @@ func (b *backlog) add(l *Log, bytes int64, records cluster.Offset, config *LogCo
 		b.bulky, u.stays = append(b.bulky, u), true
 	}
 	if int64(u.records) >= config.FlushMessages {
-		return b.hurry(l)
+		return b.hurry(l, u.since)
 	}
 	return wake
 }
@@ -121,11 +121,11 @@ func (b *backlog) writtenBack(now time.Time) (wake bool) {
 	return b.wakeAt.IsZero() || u.deadline.Before(b.wakeAt)
 }
 
-// hurry makes a log due, and reports whether it has anything to fsync.
-func (b *backlog) hurry(l *Log) bool {
+// hurry makes a log due by a time, and reports whether it has anything to fsync.
+func (b *backlog) hurry(l *Log, by time.Time) bool {
 	u := b.byLog[l]
-	if u != nil {
-		u.deadline = u.since
+	if u != nil && (u.deadline.IsZero() || by.Before(u.deadline)) {
+		u.deadline = by
 	}
 	return u != nil
 }

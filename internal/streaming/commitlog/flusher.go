@@ -80,10 +80,13 @@ func (f *flusher) await(signal queue.Signal, until time.Time) bool {
 	return true
 }
 
-// tick renews the allowances for new epochs and new logs.
+// tick has new epochs written, and renews the allowances for them and for new logs.
 func (f *flusher) tick() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.mu.newEpochs > 0 {
+		f.hasTasks.Wake()
+	}
 	f.mu.newEpochs, f.mu.newLogs = 0, 0
 }
 
@@ -114,12 +117,15 @@ func (m *Manager) SyncSoon() {
 	}
 }
 
-// SyncSoon is Manager.SyncSoon for one log.
+// failoverTime lets a failover end first. Fsyncs at the same time would make its pause a fifth longer.
+const failoverTime = 50 * time.Millisecond
+
+// SyncSoon has the records of a log that has lost a replica fsynced after failoverTime. It does not block.
 func (l *Log) SyncSoon() {
 	f := l.location.flusher()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.mu.backlog.hurry(l) {
+	if f.mu.backlog.hurry(l, f.m.config.Now().Add(failoverTime)) {
 		f.hasRecords.Wake()
 	}
 }
@@ -215,10 +221,10 @@ func (f *flusher) together(count int, alone time.Duration, do func(i int)) time.
 	return min(alone, f.m.config.Now().Sub(began))
 }
 
-// newEpochsPerTick limits the epoch checkpoints that are written because an epoch has begun. After
-// a failover of thousands of partitions, their fsyncs would keep the disk from the records. The
-// other checkpoints wait for their logs' next flush. That is early enough: only a flush moves the
-// recovery point, and both this broker and Apache's read later epochs from the batches.
+// newEpochsPerTick limits the epoch checkpoints that are written because an epoch has begun. They wait for
+// the tick, because their fsyncs would slow the failover. The others wait for their logs' next flush. That
+// is early enough: only a flush moves the recovery point, and both this broker and Apache's read later
+// epochs from the batches.
 const newEpochsPerTick = 100
 
 // enqueue adds a task for a log to the background work. The number of logs bounds the queue.
@@ -229,10 +235,10 @@ func (f *flusher) enqueue(l *Log, what task) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if what == taskNewEpoch {
-		if f.mu.newEpochs++; f.mu.newEpochs > newEpochsPerTick {
-			return
+		if f.mu.newEpochs++; f.mu.newEpochs <= newEpochsPerTick {
+			f.mu.tasks[l] |= taskFiles
 		}
-		what = taskFiles
+		return
 	}
 	f.mu.tasks[l] |= what
 	f.hasTasks.Wake()

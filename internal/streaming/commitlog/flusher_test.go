@@ -64,6 +64,9 @@ func TestRecordsThatCannotWaitForTheRound(t *testing.T) {
 			switch cause {
 			case "the log":
 				l.SyncSoon()
+				if time.Sleep(failoverTime - time.Millisecond); l.SyncedOffset() != 0 {
+					t.Error("the fsync competes with the failover")
+				}
 			case "after a kill":
 				must.NoError(t, m.Close(false))
 				m = openManager(t, testConfig(mem, testDir))
