@@ -72,6 +72,16 @@ func (h *hosted) pace() error {
 	return nil
 }
 
+// holdLocked adds the pace to the gate's hold. The pace takes only half of a request's time, because a producer repeats
+// its records after a timeout.
+func (op *appendOp) holdLocked(h *hosted, d doubt) time.Duration {
+	hold := h.holdLocked(d)
+	if hold == 0 && op.request.Timeout > op.reserve && h.replica.Paced(op.m.now()) {
+		return min(unconfirmedMax, op.reserve)
+	}
+	return hold
+}
+
 // drain answers cluster.DrainTimestamp.
 func (h *hosted) drain() error {
 	h.role.Lock() // no append is in progress below

@@ -32,6 +32,7 @@ type appendOp struct {
 	done    func([]AppendResult)
 	entry   wheelEntry
 	hold    time.Duration // with acks=1, until the gate is asked again
+	reserve time.Duration // of request.Timeout; see holdLocked
 
 	// open counts the parts whose outcome is not known, and the loop over the parts.
 	open     atomic.Int32
@@ -59,7 +60,7 @@ type appendToken struct {
 // Append returns, and possibly on another goroutine. It gets a result for each of Parts, and owns
 // the results. With Acks 0 they only show whether the leader has appended the records.
 func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
-	op := &appendOp{m: m, request: request, done: done}
+	op := &appendOp{m: m, request: request, done: done, reserve: request.Timeout / 2}
 	if len(request.Parts) == 1 {
 		op.results, op.hosts, op.tokens = op.single.result[:], op.single.host[:], op.single.token[:]
 	} else {
@@ -197,7 +198,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 	}
 	if op.request.Acks == AcksLeader {
 		token.doubt = op.m.doubt()
-		hold = h.holdLocked(token.doubt)
+		hold = op.holdLocked(h, token.doubt)
 	}
 	if op.request.Acks == AcksAll || hold > 0 {
 		op.open.Add(1)
@@ -256,7 +257,7 @@ func (op *appendOp) expire() {
 		if token.refused {
 			err = errNotLeader
 		} else if op.request.Acks == AcksLeader && h.replica.IsLeader() {
-			if hold = h.holdLocked(op.m.doubt()); hold == 0 {
+			if hold = op.holdLocked(h, op.m.doubt()); hold == 0 {
 				err = nil
 			}
 		}

@@ -109,9 +109,6 @@ func (h *hosted) holdForFollowersLocked(d doubt) time.Duration {
 	if d.concerns(h) && !status.Unopposed && !kept {
 		return wait
 	}
-	if h.replica.Paced(now) {
-		return unconfirmedMax
-	}
 	if status.Lease == 0 || status.Unopposed || len(h.replica.ISR()) < 2 {
 		return 0
 	}
