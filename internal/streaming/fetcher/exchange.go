@@ -26,6 +26,9 @@ type exchange struct {
 	last bool       // no further request follows
 	over bool       // a response is ignored
 
+	grace time.Time // when to dial
+	check time.Time // when to look for a stall
+
 	response *kmsg.FetchResponse // one that the loop has to take
 	rest     rest
 	err      error
@@ -77,49 +80,54 @@ func (x *exchange) handle(response kmsg.Response, err error) (next *kmsg.FetchRe
 	return next
 }
 
-// watch waits for the end of the exchange. If a request does not name all partitions that are ready, it waits only for
-// the grace, and then until another connection replaces this one.
+// watch waits for the end of the exchange.
 func (x *exchange) watch(ctx context.Context) error {
-	f, runner, interval := x.f, x.f.Runner, x.f.CheckEvery
-	var grace time.Time // when to dial
+	f := x.f
 	defer f.next.discard()
+	x.check = f.Runner.NextTick(f.Runner.Now(), f.CheckEvery)
+	for until := earlier(x.check, f.Runner.Now().Add(f.Timeout+f.MaxWait)); !until.IsZero(); until = x.look(ctx) {
+		f.Runner.Wait(ctx, until, x.ended, f.wake.Ready())
+	}
+	return x.err
+}
+
+// look returns when to look again, or zero if the exchange is over. If a request does not name all partitions that are
+// ready, it waits only for the grace, and then until another connection replaces this one.
+func (x *exchange) look(ctx context.Context) (until time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	defer func() { x.over = true }()
-	deadline := func() time.Time { return f.asked.Add(f.Timeout + f.MaxWait) }
-	for check := runner.NextTick(runner.Now(), interval); ; {
-		until := earlier(earlier(deadline(), grace), check)
-		x.mu.Unlock()
-		runner.Wait(ctx, until, x.ended, f.wake.Ready())
-		if x.mu.Lock(); x.over {
-			return x.err
-		}
-		now := runner.Now()
-		switch client, failed := f.next.take(); {
-		case client != nil:
-			f.disconnect()
-			f.client = client
-			return errPreempted
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case failed != nil:
-			grace = now.Add(interval)
-		case !grace.IsZero() && !now.Before(grace):
-			f.dial(ctx, replacementTimeout)
-			grace = time.Time{}
-		case !now.Before(deadline()):
-			return fmt.Errorf("broker %d did not answer a fetch within %v", f.key.leader, f.Timeout)
-		case !now.Before(check):
-			f.stall.check(f.client.Received(), int(f.MaxWait/interval))
-			check = runner.NextTick(now, interval)
-		}
-		f.mu.Lock()
-		if len(f.parts) == 0 {
-			f.stall.end()
-		}
-		if f.urgent && !x.last {
-			grace, x.last = now.Add(f.grace), true
-		}
-		f.mu.Unlock()
+	if x.over {
+		return time.Time{}
 	}
+	f, now := x.f, x.f.Runner.Now()
+	deadline := f.asked.Add(f.Timeout + f.MaxWait)
+	switch client, failed := f.next.take(); {
+	case client != nil:
+		f.disconnect()
+		f.client, x.err = client, errPreempted
+	case ctx.Err() != nil:
+		x.err = ctx.Err()
+	case failed != nil:
+		x.grace = now.Add(f.CheckEvery)
+	case !x.grace.IsZero() && !now.Before(x.grace):
+		f.dial(ctx, replacementTimeout)
+		x.grace = time.Time{}
+	case !now.Before(deadline):
+		x.err = fmt.Errorf("broker %d did not answer a fetch within %v", f.key.leader, f.Timeout)
+	case !now.Before(x.check):
+		f.stall.check(f.client.Received(), int(f.MaxWait/f.CheckEvery))
+		x.check = f.Runner.NextTick(now, f.CheckEvery)
+	}
+	if x.over = x.err != nil; x.over {
+		return time.Time{}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.parts) == 0 {
+		f.stall.end()
+	}
+	if f.urgent && !x.last {
+		x.grace, x.last = now.Add(f.grace), true
+	}
+	return earlier(earlier(deadline, x.grace), x.check)
 }
