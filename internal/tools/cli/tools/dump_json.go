@@ -28,7 +28,7 @@ func dumpCommitted(ctx context.Context, terminal Terminal, files []string) error
 	for _, path := range files {
 		partition := partitionOf(path)
 		rest, err := eachBatch(ctx, path, math.MaxInt64, func(b record.Batch, position int64) error {
-			records, err := recordsOf(b)
+			records, err := recordsOf(b, true)
 			if err != nil {
 				damage = append(damage, fmt.Errorf("%s: the batch at position %d is left out: %w", path, position, err))
 			}

@@ -117,12 +117,18 @@ func dumpSegment(ctx context.Context, out io.Writer, path string, args *argument
 		valid := b.Check() == nil
 		fmt.Fprintf(out, "position: %d %v: %d size: %d magic: %d compresscodec: %v crc: %d isvalid: %t\n",
 			position, b.TimestampType(), b.MaxTimestamp(), len(b), b.Magic(), b.Codec(), b.CRC(), valid)
-		if !valid || !args.has("deep-iteration") && decoderOf(args) == nil {
+		if !args.has("deep-iteration") && decoderOf(args) == nil {
 			return nil
 		}
-		records, err := recordsOf(b)
+		records, err := recordsOf(b, valid)
 		for _, one := range records {
 			dumpRecord(out, b, one, args)
+		}
+		if !valid && len(records) < int(b.Count()) {
+			fmt.Fprintln(out, "| The rest of this batch cannot be read.")
+		}
+		if !valid {
+			return nil
 		}
 		return err
 	})
@@ -212,8 +218,8 @@ func eachBatch(ctx context.Context, path string, limit int64, visit func(b recor
 // magicAt is where every format has its number.
 const magicAt = 16
 
-func recordsOf(b record.Batch) ([]*kgo.Record, error) {
-	read, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{KeepControlRecords: true},
+func recordsOf(b record.Batch, checked bool) ([]*kgo.Record, error) {
+	read, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, DisableCRCValidation: !checked},
 		&kmsg.FetchResponseTopicPartition{RecordBatches: b}, decompressor(), nil)
 	return read.Records, read.Err
 }

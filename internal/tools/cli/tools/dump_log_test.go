@@ -44,13 +44,28 @@ func TestDumpOfKeptRecords(t *testing.T) {
 	must.NoError(t, os.WriteFile(filepath.Join(folder, "00000000000000000000.log"), append(segment, segment[:30]...), 0o600))
 	for flag, want := range map[string]string{
 		"--json":           `^{"topic":"a-1","partition":7,"offset":3,.*"committed"}\n.*"plain"}\nWARN.*files: 1.*\n.*is left out.*\n.*last 30 bytes.*\n$`,
-		"--print-data-log": `(?s)payload: open\n.*endTxnMarker: ABORT.*isvalid: false\n.*\| offset: 6 CreateTime: 5 .*plain\nFound 30 invalid bytes`,
+		"--print-data-log": `(?s)payload: open\n.*endTxnMarker: ABORT.*isvalid: false\n\| The rest .*\| offset: 6 CreateTime: 5 .*plain\nFound 30 invalid bytes`,
 	} {
 		var out, warnings strings.Builder
 		status := dumpLogTool().Run(t.Context(), []string{flag, "--files", folder}, Terminal{Out: &out, Err: &warnings})
 		if got := out.String() + warnings.String(); !regexp.MustCompile(want).MatchString(got) || (status != 0) != (flag == "--json") {
 			t.Errorf("%s: status %d\n%s", flag, status, got)
 		}
+	}
+}
+
+func TestDumpShowsTheRecordsOfADamagedBatch(t *testing.T) {
+	builder := record.NewBuilder(record.DefaultOptions())
+	builder.Append(5, nil, []byte("hello"))
+	builder.Append(5, nil, []byte("world"))
+	batch, err := builder.Build()
+	must.NoError(t, err)
+	path := filepath.Join(t.TempDir(), "00000000000000000000.log")
+	must.NoError(t, os.WriteFile(path, []byte(strings.Replace(string(batch), "hello", "jello", 1)), 0o600))
+	var out strings.Builder
+	status := dumpLogTool().Run(t.Context(), []string{"--print-data-log", "--files", path}, Terminal{Out: &out, Err: &out})
+	if status != 0 || !regexp.MustCompile(`isvalid: false\n.*payload: jello\n.*payload: world\n$`).MatchString(out.String()) {
+		t.Errorf("status %d\n%s", status, out.String())
 	}
 }
 
