@@ -90,7 +90,7 @@ func (w *writing) reader(cmd *cobra.Command, topic string) (*tools.LineReader, e
 	if err != nil {
 		return nil, err
 	}
-	reader.AsJSON = w.asJSON
+	reader.AsJSON, reader.AsText = w.asJSON, true
 	if cmd.Flags().Changed("record-key") {
 		reader.Common.Key = []byte(w.key)
 	}

@@ -3,6 +3,7 @@ package tools
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"strconv"
@@ -228,6 +229,7 @@ func sizeText(data []byte) string {
 // LineReader makes a record of a line: HEADERS, KEY and VALUE with separators between them.
 type LineReader struct {
 	AsJSON               bool // each line is an object, as RecordPrinter writes it
+	AsText               bool // the input may begin with a byte order mark, which Apache's tool takes for data
 	Common               Envelope
 	topic                string
 	withKey, withHeaders bool
@@ -275,6 +277,11 @@ func NewLineReader(topic string, format map[string]string) (*LineReader, error) 
 // byteOrderMark begins the files of Windows' editors.
 const byteOrderMark = "\ufeff"
 
+// isUTF16 recognises the first line of a file that PowerShell has written.
+func isUTF16(line string) bool {
+	return (strings.HasPrefix(line, "\xff\xfe") || strings.HasPrefix(line, "\xfe\xff")) && strings.Contains(line, "\x00")
+}
+
 // newIgnoredFields returns the unknown fields of a valid line that no earlier one had.
 func (r *LineReader) newIgnoredFields(line string) (names []string) {
 	if !r.AsJSON {
@@ -290,10 +297,12 @@ func (r *LineReader) newIgnoredFields(line string) (names []string) {
 
 // record returns the record of the next line, or nil for a blank line between objects of JSON.
 func (r *LineReader) record(line string) (record *kgo.Record, err error) {
-	if r.AsJSON {
+	if r.AsJSON || r.AsText && r.lines == 0 {
 		line = strings.TrimPrefix(line, byteOrderMark)
 	}
 	switch r.lines++; {
+	case r.AsText && r.lines == 1 && isUTF16(line):
+		return nil, errors.New("nothing was sent: the input is in UTF-16; save it as UTF-8")
 	case !r.AsJSON:
 		if record, err = r.split(line); err != nil {
 			return nil, err
