@@ -111,7 +111,7 @@ func topicPage() string {
 	var page strings.Builder
 	page.WriteString(`# Topic configuration
 
-` + generated + `    kafka-configs --bootstrap-server HOST:PORT --alter --topic orders --add-config retention.ms=3600000
+` + generated + `    understudy tool kafka-configs --bootstrap-server HOST:PORT --alter --topic orders --add-config retention.ms=3600000
 
 The keys are those of Apache Kafka 3.9. A topic that does not set a key uses the value of the
 [broker's key](configuration-broker.md) in the last column, and follows its changes.

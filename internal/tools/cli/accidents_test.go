@@ -58,6 +58,7 @@ func TestMistakesChangeNothing(t *testing.T) {
 	s.expect("config set topic/a retention.mss=1 --dry-run", "^error: .*retention.mss")
 	s.expect("config set topic/a retention.ms=soon --dry-run", "^error: .*soon")
 	s.expect("config set broker/1 log.dirs=/other --dry-run", "^error: .*log.dirs")
+	s.expect("znode backup --help", "^understudy znode backup file .*Usage")
 	s.expect("znode create /x old", "ok$")
 	s.expect("znode deleteall /", "^error: .* nothing was deleted")
 	s.expect("znode --dry-run set /x new", `^Data to replace: /x, version 0, 3 bytes: "old" ok$`)

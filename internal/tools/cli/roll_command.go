@@ -237,7 +237,7 @@ func (r *roller) roll(ctx context.Context, broker kadm.BrokerDetail, progress st
 	}
 	err = r.poll(ctx, 0, func() string {
 		if now, err := r.registration(ctx, broker.NodeID); err != nil || now == before {
-			return "it has not registered again; look into its log"
+			return "it has not registered again; if that lasts, read its log"
 		}
 		return ""
 	})

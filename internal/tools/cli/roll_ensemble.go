@@ -150,7 +150,7 @@ func (r *ensembleRoller) roll(ctx context.Context, address, progress string) err
 	state := admin.MemberState{Address: address}
 	err = r.poll(ctx, 0, func() string {
 		if state.Ask(ctx, r.ensemble); !state.Serving {
-			return "it is not in sync again; look into its log"
+			return "it is not in sync again; if that lasts, read its log"
 		}
 		return ""
 	})

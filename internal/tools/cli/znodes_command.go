@@ -37,6 +37,10 @@ its name: understudy znode ls -R /brokers. The cluster's brokers say where the c
 			return inert(paths), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if usage, known := tools.ZnodeUsage(args[0]); known && len(args) == 2 && (args[1] == "--help" || args[1] == "-h") {
+				fmt.Fprintf(cmd.OutOrStdout(), "understudy znode %s %s\n\n", args[0], usage)
+				return cmd.Help()
+			}
 			if err := cmp.Or(t.check(), misplaced(args)); err != nil {
 				return err
 			}

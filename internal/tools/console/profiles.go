@@ -37,7 +37,11 @@ func (a *access) forAdministrators(profiles http.Handler) http.HandlerFunc {
 			http.Error(w, pageErrorOf(err).text, http.StatusUnauthorized)
 		case err != nil:
 			w.Header().Set("X-Go-Pprof", "1") // the tool then prints the text
-			http.Error(w, pageErrorOf(err).text, pageErrorOf(err).status)
+			text, status := pageErrorOf(err).text, pageErrorOf(err).status
+			if status == http.StatusServiceUnavailable {
+				text += " A coordinator also accepts a superUser of its ensemble. " + bySignal
+			}
+			http.Error(w, text, status)
 		default:
 			ctx, cancel := context.WithCancel(r.Context())
 			defer cancel()

@@ -20,6 +20,12 @@ type ZnodeCall struct {
 	Dry   bool // only say what the command would delete or replace
 }
 
+// ZnodeUsage returns the options and words of one of zkCli's commands.
+func ZnodeUsage(name string) (usage string, known bool) {
+	command, known := shellCommands[name]
+	return command.usage, known
+}
+
 // wordsMax is the number of words that commands take after their options; the default is 1. zkCli ignores the rest.
 var wordsMax = map[string]int{"addauth": 2, "create": 3, "set": 2, "setAcl": 2}
 
