@@ -37,6 +37,10 @@ func TestDelegationTokens(t *testing.T) {
 		return client.Broker(broker).Request(harness.Limited(t), request)
 	}
 	alice, bob := plain.Auth{User: "alice", Pass: "x"}.AsMechanism(), plain.Auth{User: "bob", Pass: "x"}.AsMechanism()
+	harness.Until(t, "Apache's broker has heard from the controller", func() error {
+		_, err := ask(2, alice, kmsg.NewPtrListGroupsRequest())
+		return err
+	})
 	for maker, other := range map[int]int{1: 2, 2: 1} {
 		create := kmsg.NewPtrCreateDelegationTokenRequest()
 		create.MaxLifetimeMillis = -1
