@@ -26,8 +26,9 @@ type exchange struct {
 	last bool       // no further request follows
 	over bool       // a response is ignored
 
-	grace time.Time // when to dial
-	check time.Time // when to look for a stall
+	grace     time.Time // when to dial
+	check     time.Time // when to look for a stall
+	successor peers.Connection
 
 	response *kmsg.FetchResponse // one that the loop has to take
 	rest     rest
@@ -88,6 +89,10 @@ func (x *exchange) watch(ctx context.Context) error {
 	for until := earlier(x.check, f.Runner.Now().Add(f.Timeout+f.MaxWait)); !until.IsZero(); until = x.look(ctx) {
 		f.Runner.Wait(ctx, until, x.ended, f.wake.Ready())
 	}
+	if x.successor != nil {
+		f.disconnect() // without the lock: it may fail the request in flight
+		f.client = x.successor
+	}
 	return x.err
 }
 
@@ -103,8 +108,7 @@ func (x *exchange) look(ctx context.Context) (until time.Time) {
 	deadline := f.asked.Add(f.Timeout + f.MaxWait)
 	switch client, failed := f.next.take(); {
 	case client != nil:
-		f.disconnect()
-		f.client, x.err = client, errPreempted
+		x.successor, x.err = client, errPreempted
 	case ctx.Err() != nil:
 		x.err = ctx.Err()
 	case failed != nil:
