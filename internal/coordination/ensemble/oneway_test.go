@@ -33,7 +33,13 @@ func TestRollingRestartWithoutVolumes(t *testing.T) {
 	longtest.Slow(t)
 	c := newCluster(t, 3, func(config *Config) { config.SnapshotEntries, config.KeepEntries = 5, 1 })
 	generation := c.leader().session(t, 1, longTimeout, 0)
-	for i := range 30 {
+	snapshots := func() (count int) {
+		leader := c.leader()
+		leader.note(func() { count = leader.logged["snapshot saved"] })
+		return count
+	}
+	c.agree() // the leader keeps its log for a member that lags
+	for i, earlier := 0, snapshots(); i < 30 || snapshots() < earlier+3; i++ {
 		c.write(c.leader(), generation, i, i+1)
 	}
 	nodes := func() (count int) {
