@@ -42,7 +42,7 @@ const (
 // followers can catch up within PaceTime. It answers OFFSET_NOT_AVAILABLE until they have, or that time is over.
 const (
 	PaceTimestamp = -1011
-	PaceTime      = 10 * time.Second
+	PaceTime      = 7 * time.Second
 )
 
 // PreparesElection reports whether a timestamp is one of these two.

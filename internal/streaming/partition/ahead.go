@@ -156,5 +156,10 @@ func (r *Replica) Drain(until Instant) (drained bool) {
 	return r.highWatermark >= r.lead.end || !unanswered && r.Copied() >= r.lead.end
 }
 
-// Draining reports whether the time of the last Drain lasts.
-func (r *Replica) Draining(now Instant) bool { return now < r.lead.drainsUntil }
+// pacedMax is how many appends can wait for the pace. More producers than that would let the backlog grow despite it.
+const pacedMax = 8
+
+// Draining reports whether the leader refuses records with acks=1: the time of the last Drain lasts, or too many are paced.
+func (r *Replica) Draining(now Instant) bool {
+	return now < r.lead.drainsUntil || r.Paced(now) && r.waiting.len() >= pacedMax
+}

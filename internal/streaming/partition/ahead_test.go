@@ -115,18 +115,17 @@ func TestPaceLetsTheBacklogFallEvenly(t *testing.T) {
 		backlog     int64
 		paced, done bool
 	}{
-		{3 * second, 950, true, false},
-		{5 * second, 690, false, false},
-		{7 * second, 510, true, false},
-		{9 * second, 100, false, false},
-		{11 * second, 110, true, false},
-		{12 * second, 110, true, true},
+		{3 * second, 870, true, false},
+		{5 * second, 560, false, false},
+		{6 * second, 440, true, false},
+		{8 * second, 130, false, false},
+		{9 * second, 110, true, true},
 	} {
 		if done := r.Pace(c.at, c.backlog); done != c.done || r.Paced(c.at) != c.paced {
 			t.Errorf("%+v: done %t, paced %t", c, done, r.Paced(c.at))
 		}
 	}
-	if r.Paced(15 * second) {
+	if r.Paced(12 * second) {
 		t.Error("producers wait although the controller has gone")
 	}
 	fetched(r, 2, 10, 16*second)
