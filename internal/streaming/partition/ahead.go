@@ -133,9 +133,15 @@ func (r *Replica) Copied() cluster.Offset {
 	return max(copied, r.highWatermark)
 }
 
+// pacedMax is how many appends can wait for the pace. More producers than that would let the backlog grow despite it.
+const pacedMax = 8
+
 // Pace is called regularly, with the bytes after Copied. It reports whether the ISR has the records that are due, or the
-// time is over.
+// time is over. With too many producers, the drain begins early. It then lasts, so that no record overtakes a refused one.
 func (r *Replica) Pace(now Instant, backlog int64) (done bool) {
+	if r.Draining(now) || r.Paced(now) && r.waiting.len() >= pacedMax {
+		r.lead.drainsUntil = now.Add(cluster.DrainLease)
+	}
 	p := &r.lead.pace
 	if now >= p.until {
 		p.since, p.first = now, backlog
@@ -156,10 +162,5 @@ func (r *Replica) Drain(until Instant) (drained bool) {
 	return r.highWatermark >= r.lead.end || !unanswered && r.Copied() >= r.lead.end
 }
 
-// pacedMax is how many appends can wait for the pace. More producers than that would let the backlog grow despite it.
-const pacedMax = 8
-
-// Draining reports whether the leader refuses records with acks=1: the time of the last Drain lasts, or too many are paced.
-func (r *Replica) Draining(now Instant) bool {
-	return now < r.lead.drainsUntil || r.Paced(now) && r.waiting.len() >= pacedMax
-}
+// Draining reports whether the leader refuses records with acks=1.
+func (r *Replica) Draining(now Instant) bool { return now < r.lead.drainsUntil }

@@ -134,6 +134,32 @@ func TestPaceLetsTheBacklogFallEvenly(t *testing.T) {
 	}
 }
 
+func TestTooManyProducersTurnThePaceIntoADrain(t *testing.T) {
+	r := outrunning(t)
+	r.Pace(2*second, 1000)
+	var waiters [pacedMax]int
+	for i := range waiters {
+		if r.Pace(2*second, 1100); r.Draining(2 * second) {
+			t.Fatalf("it refuses records while only %d appends wait", i)
+		}
+		r.Await(10, &waiters[i])
+	}
+	if r.Pace(2*second, 1100); !r.Draining(2 * second) {
+		t.Fatal("it still takes records")
+	}
+	for i := range waiters {
+		r.Forget(&waiters[i])
+	}
+	for now := 4 * second; now <= 8*second; now += 2 * second {
+		if r.Pace(now, 0); !r.Draining(now) {
+			t.Fatalf("after %v, a record could overtake a refused one", time.Duration(now))
+		}
+	}
+	if r.Draining(12 * second) {
+		t.Error("it refuses records although the controller has gone")
+	}
+}
+
 func TestAFollowerThatLeftEarlyIsInSyncForKafka(t *testing.T) {
 	r := leaderOf(t, 0, 1, 2, 3)
 	r.FollowerFetched(&FollowerFetch{Replica: 3, Epoch: 7}, at(second))

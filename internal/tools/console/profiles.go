@@ -37,11 +37,12 @@ func (a *access) forAdministrators(profiles http.Handler) http.HandlerFunc {
 			http.Error(w, pageErrorOf(err).text, http.StatusUnauthorized)
 		case err != nil:
 			w.Header().Set("X-Go-Pprof", "1") // the tool then prints the text
-			text, status := pageErrorOf(err).text, pageErrorOf(err).status
-			if status == http.StatusServiceUnavailable {
+			refusal := pageErrorOf(err)
+			text := refusal.text
+			if refusal.status == http.StatusServiceUnavailable {
 				text += " A coordinator also accepts a superUser of its ensemble. " + bySignal
 			}
-			http.Error(w, text, status)
+			http.Error(w, text, refusal.status)
 		default:
 			ctx, cancel := context.WithCancel(r.Context())
 			defer cancel()

@@ -124,13 +124,13 @@ func dumpSegment(ctx context.Context, out io.Writer, path string, args *argument
 		for _, one := range records {
 			dumpRecord(out, b, one, args)
 		}
-		if !valid && len(records) < int(b.Count()) {
+		if valid {
+			return err
+		}
+		if len(records) < int(b.Count()) {
 			fmt.Fprintln(out, "| The rest of this batch cannot be read.")
 		}
-		if !valid {
-			return nil
-		}
-		return err
+		return nil
 	})
 	if rest > 0 && !args.has("max-bytes") {
 		fmt.Fprintf(out, "Found %d invalid bytes at the end of %s\n", rest, filepath.Base(path))
