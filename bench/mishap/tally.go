@@ -55,6 +55,7 @@ func (l *load) tally(partition int, c circumstances) tally {
 			t.Refused++
 		}
 		if f.stored > 1 {
+			log.Printf("%s has doubled %s, sent at %s, answered after %v", l.topic, value, r.sent.Format("15:04:05.000"), f.answered.Sub(r.sent))
 			t.Doubled += f.stored - 1
 			t.InFlight += min(f.stored-1, flight.overlaps(c.unsteady))
 		}
