@@ -129,12 +129,8 @@ func (p *play) awaitCalm(ctx context.Context) error {
 		return err
 	}
 	err := fleet.Poll(ctx, lookEvery, func() (err error) {
-		for i, l := range p.loads {
-			lag := lookEvery
-			if p.clients[i].semantics == transactional { // several round trips and pauses, some after an aborted attempt
-				lag = time.Second
-			}
-			err = errors.Join(err, l.Behind(time.Now().Add(-lag)))
+		for _, l := range p.loads {
+			err = errors.Join(err, l.Behind(time.Now().Add(-lookEvery)))
 		}
 		return err
 	})
