@@ -2,9 +2,11 @@ package rig
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"slices"
+	"syscall"
 	"time"
 
 	"understudy/internal/tools/fleet"
@@ -64,6 +66,7 @@ func (p *Proxy) pass(ctx context.Context, client net.Conn, address string) {
 	defer client.Close()
 	server, err := net.Dial("tcp", address)
 	if err != nil {
+		resetAtClose(client)
 		return
 	}
 	defer server.Close()
@@ -78,10 +81,17 @@ func (p *Proxy) pass(ctx context.Context, client net.Conn, address string) {
 	<-ctx.Done()
 }
 
+// resetAtClose passes on that a process is dead. franz-go takes an orderly end before the first answer for a missing TLS
+// setting, and gives its records up.
+func resetAtClose(conn net.Conn) { _ = conn.(*net.TCPConn).SetLinger(0) } // it fails only if conn is closed
+
 // forward returns at the first error.
 func (p *Proxy) forward(to, from net.Conn) {
 	if p.delay == 0 {
-		_, _ = io.Copy(to, from)
+		if _, err := io.Copy(to, from); errors.Is(err, syscall.ECONNRESET) {
+			resetAtClose(to)
+			resetAtClose(from)
+		}
 		return
 	}
 	travelling := make(chan packet, 1<<10)
