@@ -41,6 +41,9 @@ remove_clicks() {
 
 # The backup lacks a topic, and has a retention that would delete all orders right after the next start.
 back_up_and_continue() {
+  on 1 2 3 <<<'echo log.retention.check.interval.ms=86400000 >>/etc/understudy/server.properties' # not before that start
+  broker restart 1 2 3
+  in_sync
   understudy consume orders --group readers --number $orders
   read_orders=$orders
   understudy config set topic/orders retention.ms=1
@@ -49,6 +52,7 @@ back_up_and_continue() {
   on 1 2 3 <<<'cp "$TMPDIR/ensemble" /var/backups'
   on 1 2 3 <<<'echo log.retention.check.interval.ms=100 >>/etc/understudy/server.properties'
   write_orders
+  has orders $(seq $orders)
   understudy topic create payments --partitions 3
   understudy produce payments <<<paid
 }
