@@ -190,6 +190,13 @@ func (f *lifeFS) Rename(from, to string) error {
 	return f.mem.Rename(from, to)
 }
 
+func (f *lifeFS) Link(from, to string) error {
+	if err := f.d.operation(f.life, "link", to); err != nil {
+		return err
+	}
+	return f.mem.Link(from, to)
+}
+
 func (f *lifeFS) MkdirAll(path string) error {
 	if err := f.d.operation(f.life, "mkdir", path); err != nil {
 		return err

@@ -84,6 +84,13 @@ func (f *faultFS) Rename(from, to string) error {
 	return f.FS.Rename(from, to)
 }
 
+func (f *faultFS) Link(from, to string) error {
+	if err := f.script(OpCreate, to); err != nil {
+		return err
+	}
+	return f.FS.Link(from, to)
+}
+
 func (f *faultFS) MkdirAll(path string) error {
 	if err := f.script(OpMkdir, path); err != nil {
 		return err

@@ -261,6 +261,26 @@ func (m *Mem) Rename(from, to string) error {
 	return nil
 }
 
+// Link implements FS.
+func (m *Mem) Link(from, to string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	fromDir, fromName, fromErr := m.parent("link", from)
+	toDir, toName, toErr := m.parent("link", to)
+	if err := errors.Join(fromErr, toErr); err != nil {
+		return err
+	}
+	file, found := fromDir.entries[fromName].(*memInode)
+	switch {
+	case !found:
+		return &fs.PathError{Op: "link", Path: from, Err: fs.ErrNotExist}
+	case toDir.entries[toName] != nil:
+		return &fs.PathError{Op: "link", Path: to, Err: fs.ErrExist}
+	}
+	toDir.entries[toName] = file
+	return nil
+}
+
 // MkdirAll implements FS.
 func (m *Mem) MkdirAll(path string) error {
 	m.mu.Lock()

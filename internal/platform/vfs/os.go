@@ -43,6 +43,7 @@ func (osFS) OpenFile(path string) (File, error) {
 
 func (osFS) Remove(path string) error              { return os.Remove(path) }
 func (osFS) Rename(from, to string) error          { return os.Rename(from, to) }
+func (osFS) Link(from, to string) error            { return os.Link(from, to) }
 func (osFS) MkdirAll(path string) error            { return os.MkdirAll(path, osDirMode) }
 func (osFS) Stat(path string) (fs.FileInfo, error) { return os.Stat(path) }
 func (osFS) Lock(path string) (io.Closer, error)   { return lockFile(path) }

@@ -29,6 +29,8 @@ type FS interface {
 	// Rename replaces the target atomically. It is durable only after SyncDir of the
 	// directories concerned.
 	Rename(from, to string) error
+	// Link gives a file a second name, which must be new. Some file systems cannot do that.
+	Link(from, to string) error
 	MkdirAll(path string) error
 	// List returns the entries of a directory sorted by name.
 	List(path string) ([]fs.DirEntry, error)

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"io/fs"
 	"slices"
 
@@ -9,7 +10,7 @@ import (
 
 // A bare log has never had a record, and costs no fsync of its own. It loses nothing in a crash: an
 // empty log can take any topic id, and keeps no epochs. So it has no epoch checkpoint, and its id stays
-// in the staged file, which Apache's broker ignores: a torn partition.metadata would stop that broker.
+// in the staged file until a clean stop: a torn partition.metadata would stop Apache's broker.
 // The next tick makes the folders of all new logs durable, because a missing folder counts as a lost log.
 //
 // The files of a new log cost several times as much as its folder, and the controller's other requests
@@ -41,6 +42,9 @@ func isBare(entries []fs.DirEntry) bool {
 		switch entry.Name() {
 		case stagedMetadataName:
 			return false
+		case partitionMetadataName:
+			info, err := entry.Info()
+			return err != nil || info.Size() == 0 // torn, and to be written again
 		case offsetName(0, logSuffix), offsetName(0, indexSuffix), offsetName(0, timeIndexSuffix):
 			info, err := entry.Info()
 			return err != nil || info.Size() > 0
@@ -72,6 +76,47 @@ func (l *loader) createFiles(id cluster.TopicID) error {
 	l.log.topicID.id, l.log.topicID.dirty = id, !id.IsZero()
 	_, err := l.log.topicID.stage(l.location, false)
 	return err
+}
+
+// bareByTopic returns the bare logs whose partition.metadata is to be written, by topic and directory.
+func bareByTopic(logs []*Log) (groups [][]*Log) {
+	type key struct {
+		id  cluster.TopicID
+		dir string
+	}
+	places := map[key]int{}
+	for _, l := range logs {
+		if !l.location.bare.Load() || !l.topicID.isDirty() || l.Failed() != nil {
+			continue
+		}
+		k := key{l.TopicID(), l.location.dir().Path}
+		if _, found := places[k]; !found {
+			places[k], groups = len(groups), append(groups, nil)
+		}
+		groups[places[k]] = append(groups[places[k]], l)
+	}
+	return groups
+}
+
+// shareTopicID writes partition.metadata for one group of bareByTopic, in a clean stop. Under a KRaft controller, a single
+// log without it makes Apache's broker refuse all its roles. The logs get links to one file, so one fsync serves all.
+func shareTopicID(logs []*Log) error {
+	written := ""
+	for _, l := range logs {
+		fsys, path := l.location.files.fs, l.location.filePath(partitionMetadataName)
+		var err error
+		if written == "" || fsys.Link(written, path) != nil {
+			written, err = path, l.writeTopicID(false)
+		} else if l.topicID.isStaged() {
+			err = fsys.Remove(l.location.filePath(stagedMetadataName))
+		}
+		if errors.Is(err, fs.ErrNotExist) { // the folder was removed, or has been moved
+			written = ""
+		} else if err != nil {
+			return l.location.failUnlessFull(err)
+		}
+	}
+	return nil
 }
 
 // endBare is called before a change of the log's content. It asks for the small files that a bare log has

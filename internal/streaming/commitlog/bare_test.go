@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"math/rand"
 	"slices"
 	"strings"
@@ -74,7 +75,11 @@ func TestBareLogStaysBareInARestart(t *testing.T) {
 		m, bare := crowded(t, fsys)
 		must.NoError(t, m.Close(clean))
 		again := openManager(t, testConfig(fsys, testDir)).Get(bare.TopicPartition())
-		if again == nil || again.LostTail() || len(filesIn(t, fsys, again)) != 0 {
+		var want []string
+		if clean {
+			want = []string{partitionMetadataName}
+		}
+		if again == nil || again.LostTail() || !slices.Equal(filesIn(t, fsys, again), want) {
 			t.Fatalf("clean %v: the log is missing, or has lost records or got files", clean)
 		}
 		// Its first record must survive a power failure after an fsync, although the stop was clean.
@@ -112,12 +117,13 @@ func TestNoRecordIsWithoutItsTopicIDAfterAKill(t *testing.T) {
 	}
 }
 
-// An empty log keeps its topic id through kills and stops, and none of that costs an fsync in its folder.
+// An empty log keeps its topic id through kills and stops, and only the first clean stop costs an fsync, for its topic.
 func TestEmptyLogCostsNoFsync(t *testing.T) {
 	mem := vfs.NewMem()
+	var synced []string
 	config := testConfig(vfs.WithFaults(mem, func(op vfs.Operation, path string) error {
 		if (op == vfs.OpSync || op == vfs.OpSyncDir) && strings.Contains(path, testPartition.String()) {
-			t.Errorf("%s of %s", op, path)
+			synced = append(synced, path)
 		}
 		return nil
 	}), testDir)
@@ -134,6 +140,39 @@ func TestEmptyLogCostsNoFsync(t *testing.T) {
 		must.NoError(t, l.TruncateTo(0))
 		m.Background()
 		must.NoError(t, m.Close(clean))
+		if len(synced) != min(round, 1) {
+			t.Fatalf("after stop %d, these have had an fsync: %v", round, synced)
+		}
+	}
+}
+
+// Apache's broker needs the file in each folder for the migration to KRaft.
+func TestCleanStopGivesEmptyLogsTheirTopicID(t *testing.T) {
+	for links, want := range map[bool]int{true: 2, false: newLogsPerTick + 2} {
+		mem, fsyncs := vfs.NewMem(), 0
+		m, _ := crowded(t, vfs.WithFaults(mem, func(op vfs.Operation, path string) error {
+			if op == vfs.OpSync && strings.Contains(path, partitionMetadataName) {
+				fsyncs++
+			} else if op == vfs.OpCreate && !links && strings.HasSuffix(path, partitionMetadataName) {
+				return errors.ErrUnsupported
+			}
+			return nil
+		}))
+		_, err := m.GetOrCreate(cluster.TopicPartition{Topic: "u"}, cluster.TopicID{2}, DefaultLogConfig(), true)
+		must.NoError(t, err)
+		must.NoError(t, m.Close(true))
+		if fsyncs != want {
+			t.Errorf("links %v: %d fsyncs, want %d", links, fsyncs, want)
+		}
+		for _, l := range m.All() {
+			must.NoError(t, mem.SyncDir(l.Path())) // the name may reach the disk at any time
+			disk := mem.Crash(nil)
+			data, err := vfs.ReadFile(disk, l.location.filePath(partitionMetadataName))
+			must.NoError(t, err)
+			if names := filesIn(t, disk, l); !slices.Equal(data, encodePartitionMetadata(l.TopicID())) || slices.Contains(names, stagedMetadataName) {
+				t.Fatalf("links %v: %v has %q, and the files %v", links, l.TopicPartition(), data, names)
+			}
+		}
 	}
 }
 

@@ -92,7 +92,7 @@ func (f *future) step(bytes int64) error {
 // begin writes the topic's id, so that the copy is never taken for that of another topic of the same name.
 func (f *future) begin() error {
 	id := f.log.TopicID()
-	if f.begun || id.IsZero() || f.log.location.bare.Load() && !f.log.topicID.isStaged() {
+	if f.begun || id.IsZero() || f.log.location.bare.Load() && f.log.topicID.isDirty() && !f.log.topicID.isStaged() {
 		return nil
 	}
 	f.begun = true

@@ -448,18 +448,24 @@ func (m *Manager) closeClean() error {
 	}
 	var group errgroup.Group
 	group.SetLimit(m.threads(closingThreads))
-	for _, l := range m.All() {
-		if l.location.dir().Failure() != nil {
-			continue // the directory has failed already
-		}
+	start := func(task func() error) {
 		group.Go(func() error {
-			if err := l.closeClean(); err != nil {
+			if err := task(); err != nil {
 				failures.Lock()
 				failures.errs = append(failures.errs, err)
 				failures.Unlock()
 			}
 			return nil
 		})
+	}
+	for _, l := range m.All() {
+		if l.location.dir().Failure() == nil {
+			start(l.closeClean)
+		}
+	}
+	_ = group.Wait()
+	for _, logs := range bareByTopic(m.All()) {
+		start(func() error { return shareTopicID(logs) })
 	}
 	_ = group.Wait()
 	failures.errs = append(failures.errs, m.CheckpointHighWatermarks(), m.writeAllCheckpoints())

@@ -506,7 +506,7 @@ func TestFoldersWithoutFilesAreALostDisk(t *testing.T) {
 		removed       []string
 		records, lost bool
 	}{
-		"no files are left":                  {removed: []string{meta, checkpoint}, lost: true},
+		"no files are left":                  {removed: []string{meta, checkpoint, filepath.Join(testPartition.String(), partitionMetadataName)}, lost: true},
 		"the log's files are left":           {removed: []string{meta, checkpoint}, records: true},
 		"a bare log, for a new ensemble":     {removed: []string{meta}},
 		"a bare log, before any checkpoints": {removed: []string{checkpoint}},

@@ -331,6 +331,21 @@ func TestMoveOfABareLog(t *testing.T) {
 	}
 }
 
+func TestMovedBareLogKeepsTheTopicIDOfACleanStop(t *testing.T) {
+	mem := vfs.NewMem()
+	m := twoDirs(t, mem)
+	m.config.Bare = true
+	id := openLog(t, m, movedConfig()).TopicID()
+	must.NoError(t, m.Close(true))
+	m = twoDirs(t, mem)
+	mustMove(t, m, "/b")
+	finishMove(t, m)
+	grow(t, m.Get(testPartition), 1, "first")
+	if l := twoDirs(t, mem.Clone()).Get(testPartition); l.Dir() != "/b" || l.TopicID() != id {
+		t.Errorf("after a kill, the log is in %s, with the id %v", l.Dir(), l.TopicID())
+	}
+}
+
 func TestAFutureWithoutItsLogIsKept(t *testing.T) {
 	mem := vfs.NewMem()
 	m := twoDirs(t, mem)

@@ -58,6 +58,12 @@ func (t *topicID) isStaged() bool {
 	return t.staged.path != ""
 }
 
+func (t *topicID) isDirty() bool {
+	t.Lock()
+	defer t.Unlock()
+	return t.dirty
+}
+
 func (t *topicID) setDirty(dirty bool) {
 	t.Lock()
 	defer t.Unlock()
