@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -191,7 +190,8 @@ func wakeUpsOf(pids []int) (total int) {
 	return total
 }
 
-// leader is a row of the command failover for each program, and for the floor.
+// leader is a row of the command failover for each program, and for the floor. The servers log at their default
+// level, which lacks the last phase.
 func (o *everydayOptions) leader(ctx context.Context, r *run) error {
 	kill := faults[slices.IndexFunc(faults, func(f fault) bool { return f.name == "leader" })]
 	fmt.Println()
@@ -199,8 +199,7 @@ func (o *everydayOptions) leader(ctx context.Context, r *run) error {
 	for _, program := range r.programs {
 		c := cast{members: program, brokers: program, title: r.nameOf(program), count: 1}
 		if program != r.peer() {
-			logging := fleet.Understudy(cmp.Or(r.others[program], r.binary), "debug") // its log has the phases
-			c.members, c.brokers, c.count = logging, logging, o.count
+			c.count = o.count
 		}
 		if _, err := measure(ctx, r, kill, c, zones{}, 0); err != nil {
 			return err
