@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -74,7 +75,10 @@ func (p *Proxy) pass(ctx context.Context, client net.Conn, address string) {
 	defer end()
 	for to, from := range map[net.Conn]net.Conn{client: server, server: client} {
 		go func() {
-			p.forward(to, from)
+			if errors.Is(p.forward(to, from), syscall.ECONNRESET) {
+				resetAtClose(to)
+				resetAtClose(from)
+			}
 			end()
 		}()
 	}
@@ -85,29 +89,32 @@ func (p *Proxy) pass(ctx context.Context, client net.Conn, address string) {
 // setting, and gives its records up.
 func resetAtClose(conn net.Conn) { _ = conn.(*net.TCPConn).SetLinger(0) } // it fails only if conn is closed
 
-// forward returns at the first error.
-func (p *Proxy) forward(to, from net.Conn) {
+// forward returns the first error.
+func (p *Proxy) forward(to, from net.Conn) error {
 	if p.delay == 0 {
-		if _, err := io.Copy(to, from); errors.Is(err, syscall.ECONNRESET) {
-			resetAtClose(to)
-			resetAtClose(from)
-		}
-		return
+		_, err := io.Copy(to, from)
+		return err
 	}
+	var readErr, writeErr error
 	travelling := make(chan packet, 1<<10)
 	go func() {
 		defer close(travelling)
 		buffer := make([]byte, 64<<10)
-		for length, err := from.Read(buffer); err == nil; length, err = from.Read(buffer) {
-			travelling <- packet{slices.Clone(buffer[:length]), time.Now().Add(p.delay)}
+		for readErr == nil {
+			var length int
+			if length, readErr = from.Read(buffer); length > 0 {
+				travelling <- packet{slices.Clone(buffer[:length]), time.Now().Add(p.delay)}
+			}
 		}
 	}()
 	for next := range travelling {
 		time.Sleep(time.Until(next.due))
 		if _, err := to.Write(next.bytes); err != nil {
-			from.Close()
+			writeErr = cmp.Or(writeErr, err)
+			_ = from.SetReadDeadline(time.Now()) // ends the reader; it fails only if from is closed
 		}
 	}
+	return cmp.Or(writeErr, readErr)
 }
 
 type packet struct {

@@ -6,15 +6,22 @@ import (
 	"net"
 	"syscall"
 	"testing"
+	"time"
 
 	"understudy/internal/checks/must"
 )
 
 func TestProxyPassesOnHowAServerEnds(t *testing.T) {
+	for _, delay := range []time.Duration{0, time.Millisecond} {
+		t.Run(delay.String(), func(t *testing.T) { checkEndsThroughProxy(t, delay) })
+	}
+}
+
+func checkEndsThroughProxy(t *testing.T, delay time.Duration) {
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	must.NoError(t, err)
 	defer server.Close()
-	proxy := &Proxy{Addr: "127.0.0.1:0", server: server.Addr().String()}
+	proxy := &Proxy{Addr: "127.0.0.1:0", server: server.Addr().String(), delay: delay}
 	must.NoError(t, proxy.listen(t.Context()))
 	expect := func(what string, want error, serve func()) {
 		client, err := net.Dial("tcp", proxy.Addr)
