@@ -1,6 +1,7 @@
 package zookeeper
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -244,9 +245,9 @@ func (g *generator) request() request {
 		r.body, r.text = g.record(op)
 	}
 	if g.oneIn(30) && !(g.ensemble && slices.Contains(written, op)) && !strings.Contains(r.text, quotaRoot) {
-		before := len(r.body)
-		r.body = g.damage(r.body)
-		r.text += fmt.Sprintf(" damaged, %d bytes before", before)
+		if damaged := g.damage(r.body); !hidesReadable(r, damaged) {
+			r.body, r.text = damaged, r.text+fmt.Sprintf(" damaged, %d bytes before", len(r.body))
+		}
 	}
 	return r
 }
@@ -388,6 +389,12 @@ func (g *generator) create(op jute.OpCode, path string) (body []byte, text strin
 // readable ends the paths of nodes that all clients may read. Apache's setWatches, up to 3.9.5, also
 // has the events of others.
 const readable = "/c"
+
+// hidesReadable reports whether damage has changed the permissions in a request for such a node.
+func hidesReadable(r request, damaged []byte) bool {
+	open := []byte("\x00\x00\x00\x1f\x00\x00\x00\x05world")
+	return strings.Contains(r.text, readable+`"`) && len(damaged) == len(r.body) && bytes.Count(damaged, open) < bytes.Count(r.body, open)
+}
 
 // setWatches restores watches, from about now or from any time before.
 func (g *generator) setWatches() request {
