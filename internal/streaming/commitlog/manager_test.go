@@ -658,3 +658,23 @@ func TestLookupsDoNotWaitForTheDiskOfANewLog(t *testing.T) {
 		t.Error("the new log is not found")
 	}
 }
+
+// Otherwise a tiered leader that retention has emptied waits for the store.
+func TestFolderIsLostOnlyUntilItsFirstRecord(t *testing.T) {
+	mem := vfs.NewMem()
+	m := openManager(t, testConfig(mem, testDir))
+	l, err := m.GetOrCreate(testPartition, cluster.TopicID{1}, DefaultLogConfig(), false)
+	must.NoError(t, err)
+	l.CopiesUpTo(0) // the leader has committed nothing yet
+	if !l.LostFolder() {
+		t.Error("the folder of an empty log does not count as lost")
+	}
+	mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "v"))
+	if l.SetHighWatermark(1); l.LostFolder() {
+		t.Error("the folder of a log with a record counts as lost")
+	}
+	must.NoError(t, m.Close(true))
+	if openManager(t, testConfig(mem, testDir)).Get(testPartition).LostFolder() {
+		t.Error("after a restart, the folder of a log with one committed record counts as lost")
+	}
+}

@@ -259,9 +259,10 @@ func (w *writer) predatesStart(offset cluster.Offset) bool {
 	return offset < w.inheritedEnd
 }
 
-// LostFolder reports whether a log with a lost tail was created for a partition that was not new.
+// LostFolder reports whether a log with a lost tail was created for a partition that was not new. That ends with its first
+// record, also if retention empties the log later.
 func (l *Log) LostFolder() bool {
-	return cluster.Offset(l.writer.startHighWatermark.Load()) == recreated
+	return cluster.Offset(l.writer.startHighWatermark.Load()) == recreated && l.EndOffset() < recreated
 }
 
 // NoteLostTail reports whether the log ends before records that were committed, and adds these to
