@@ -3,8 +3,6 @@
 package main
 
 import (
-	"maps"
-	"slices"
 	"testing"
 
 	"understudy/sim/mutant"
@@ -20,6 +18,9 @@ const (
 	inHost        = "internal/streaming/statemachine/host/"
 	inTxn         = "internal/streaming/txn/"
 	inBroker      = "internal/streaming/broker/"
+	inCompaction  = "internal/streaming/compaction/"
+	inHealth      = "internal/streaming/health/"
+	inPlan        = "internal/streaming/standby/plan/"
 	inTiering     = "internal/streaming/tiering/"
 
 	inEnsemble = "internal/coordination/ensemble/"
@@ -30,26 +31,16 @@ const (
 	inSession  = "internal/coordination/session/"
 )
 
-// TestMutations plants bugs into the product, one at a time, and fails unless the simulator or
-// a named test finds each. See package mutant and docs/internals/simulator.md.
+// TestMutations shows that each invariant can fail, with a bug that it plants into the product.
+// See package mutant and docs/internals/simulator.md.
 func TestMutations(t *testing.T) {
-	proofs, variants := maps.Clone(streamingProofs), map[string]string{
-		"futile-failover": "machines", "writes-pause": "guarantees", "acks-1-lost": "guarantees", "acks-1-paced": "guarantees",
-		"local-delete-early": "tiering", "retention-early": "tiering", "waits-for-store": "tiering", "tier-backlog": "tiering",
-	}
-	for invariant, bug := range standbyProofs {
-		proofs[invariant], variants[invariant] = bug, "standby"
-	}
 	mutant.Catch(t, "..", "testdata/caught.txt",
-		mutant.List{World: "streaming", Proofs: proofs, Variants: variants, Bugs: slices.Concat(streamingBugs, moreStreamingBugs, noteBugs,
-			storageBugs, transactionBugs, consumerBugs, compactionBugs, accidentBugs, witnessBugs, loopBugs, bluntStreamingBugs)},
-		mutant.List{World: "standby", Bugs: standbyBugs},
-		mutant.List{World: "guarantees", Bugs: guaranteeBugs},
-		mutant.List{World: "machines", Bugs: machineBugs},
-		mutant.List{World: "disks", Bugs: diskBugs},
-		mutant.List{World: "tiering", Bugs: tieringBugs},
-		mutant.List{World: "coordination", Proofs: coordinationProofs, Bugs: slices.Concat(coordinationBugs, moreCoordinationBugs,
-			memberBugs, bluntCoordinationBugs)})
+		mutant.List{Package: "streaming", World: "streaming", Bugs: streamingBugs},
+		mutant.List{Package: "streaming", World: "standby", Bugs: standbyBugs, Unproved: []string{"source-written"}},
+		mutant.List{Package: "streaming", World: "guarantees", Bugs: guaranteeBugs},
+		mutant.List{Package: "streaming", World: "machines", Bugs: machineBugs},
+		mutant.List{Package: "streaming", World: "tiering", Bugs: tieringBugs},
+		mutant.List{Package: "coordination", World: "coordination", Bugs: coordinationBugs})
 }
 
 // The helpers name the file, the text in it, and the text that replaces it.

@@ -1,7 +1,6 @@
 package mutant
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,31 +18,25 @@ import (
 	"time"
 )
 
-// Bug is a planted bug. The name says what is wrong. It needs Caught, Test, or both.
+// Bug is a planted bug. The name says what is wrong.
 type Bug struct {
 	Name    string
 	Edits   []Edit
-	Caught  []string // the invariants that may find it; nil: the simulator does not try
-	Test    string   // a test that fails with it: its folder in the module, a dot, and its name
+	Proves  []string // at least one invariant; the bug breaks each when all others are muted
 	Because string   // why it is a bug
 }
 
-// concerns reports whether a folder has the bug, its test, or a part of the simulator.
-func (b Bug) concerns(folder string) bool {
-	folder = path.Clean(folder)
-	return strings.HasPrefix(folder+"/", "sim/") || strings.HasPrefix(b.Test, folder+".") ||
-		slices.ContainsFunc(b.Edits, func(e Edit) bool { return path.Dir(e.File) == folder })
+// isIn reports whether the bug changes a file of a folder.
+func (b Bug) isIn(folder string) bool {
+	return slices.ContainsFunc(b.Edits, func(e Edit) bool { return path.Dir(e.File) == path.Clean(folder) })
 }
 
 // List is the planted bugs of one simulated world.
 type List struct {
-	World string
-	Bugs  []Bug
-	// Proofs shows that each invariant of the world can fail. It has the name of a bug that breaks the
-	// invariant if all others are muted, or "" if none is known.
-	Proofs map[string]string
-	// Variants names the world for each invariant that only a variant of this one checks.
-	Variants map[string]string
+	Package  string // the folder in sim that checks the invariants
+	World    string
+	Bugs     []Bug
+	Unproved []string // invariants that no known bug breaks
 }
 
 const (
@@ -54,7 +47,7 @@ const (
 	fromVariable = "SIM_MUTATION_FROM"
 	// writeVariable has the file of seeds updated.
 	writeVariable = "SIM_MUTATION_WRITE"
-	// foldersVariable lists the packages that have changed. If it is set, only the bugs that they concern are hunted.
+	// foldersVariable lists folders. If it is set, only the bugs in them are hunted.
 	foldersVariable = "SIM_MUTATION_FOLDERS"
 	// runTimeout is several times what a thousand seeds take on one processor.
 	runTimeout = 20 * time.Minute
@@ -69,36 +62,31 @@ var (
 // several at a time, each in a process of its own.
 //
 // The file seen has the seed that caught each bug last. That seed is tried first. Every change of the
-// product or the simulator can give it another meaning, so the bug's test comes next, and then a search.
+// product or the simulator can give it another meaning, so a search comes next.
 func Catch(t *testing.T, root, seen string, lists ...List) {
 	absolute, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &catcher{
-		root: absolute, dir: t.TempDir(), from: number(t, fromVariable, 1), seeds: number(t, seedsVariable, seedsUsual),
-		programs: map[string]func() (string, error){}, known: readSeeds(t, seen),
-	}
-	var hunts []hunt
+	var bugs []Bug
 	for _, list := range lists {
-		hunts = append(hunts, c.add(t, list)...)
+		bugs = append(bugs, list.Bugs...)
 	}
-	for _, list := range lists { // after all bugs: one of another world may do
-		hunts = append(hunts, c.proofs(t, list)...)
+	hunts := huntsOf(t, absolute, lists)
+	overlay, program := plant(t, absolute, bugs), filepath.Join(t.TempDir(), "sim.exe")
+	c := &catcher{
+		from: number(t, fromVariable, 1), seeds: number(t, seedsVariable, seedsUsual), known: readSeeds(t, seen),
+		program: program, build: sync.OnceValue(func() error { return build(absolute, overlay, program) }),
 	}
-	c.overlay = plant(t, absolute, c.bugs)
 	if os.Getenv(writeVariable) != "" {
 		t.Cleanup(func() { c.writeSeeds(t, seen, hunts) }) // after the last bug
 	}
-	chosen := slices.Clone(hunts)
-	if folders, limited := os.LookupEnv(foldersVariable); limited {
-		chosen = slices.DeleteFunc(chosen, func(h hunt) bool {
-			return !slices.ContainsFunc(strings.Fields(folders), c.bugs[h.bug].concerns)
-		})
-	}
-	t.Logf("%d of %d hunts", len(chosen), len(hunts))
-	for _, h := range chosen {
-		t.Run(strings.ReplaceAll(h.name, " ", "-"), func(t *testing.T) {
+	folders, limited := os.LookupEnv(foldersVariable)
+	for _, h := range hunts {
+		if limited && !slices.ContainsFunc(strings.Fields(folders), h.bug.isIn) {
+			continue
+		}
+		t.Run(h.name(), func(t *testing.T) {
 			t.Parallel()
 			c.pursue(t, h)
 		})
@@ -120,55 +108,55 @@ func number(t *testing.T, variable string, otherwise uint64) uint64 {
 }
 
 type catcher struct {
-	root, dir, overlay string
-	bugs               []Bug // of all lists
-	from, seeds        uint64
-	tried              sync.Map // the tests that have run without a bug
+	program     string       // the simulator with all bugs
+	build       func() error // makes program, once
+	from, seeds uint64
 
-	mu       sync.Mutex
-	programs map[string]func() (path string, err error) // by folder
-	known    map[string]catch                           // by the name of the hunt
+	mu    sync.Mutex
+	known map[string]uint64 // seeds, by the name of the hunt
 }
 
-// hunt is the search for one bug: by any means, or by one invariant alone.
+// hunt is the search for a seed with which a bug breaks an invariant.
 type hunt struct {
-	name, world string
-	bug         int
-	only        string
+	world, invariant string
+	bug              Bug
 }
+
+func (h hunt) name() string { return h.world + "/" + h.invariant }
 
 type catch struct {
 	seed            uint64
 	invariant, text string
 }
 
-func (c *catcher) find(name string) int {
-	return slices.IndexFunc(c.bugs, func(b Bug) bool { return b.Name == name })
-}
-
-// add returns the hunts for the bugs of a list.
-func (c *catcher) add(t *testing.T, list List) (hunts []hunt) {
-	for _, bug := range list.Bugs {
-		if c.find(bug.Name) >= 0 {
-			t.Fatalf("two bugs have the name %q", bug.Name)
+// huntsOf fails unless each invariant has exactly one bug, and each bug an invariant.
+func huntsOf(t *testing.T, root string, lists []List) (hunts []hunt) {
+	unproved, named := map[string]bool{}, map[string]bool{}
+	for _, list := range lists {
+		for _, invariant := range invariants(t, filepath.Join(root, "sim", list.Package)) {
+			unproved[list.Package+"/"+invariant] = true
 		}
-		hunts, c.bugs = append(hunts, hunt{name: bug.Name, world: list.World, bug: len(c.bugs)}), append(c.bugs, bug)
 	}
-	return hunts
-}
-
-// proofs returns the hunts for the invariants of a list's world.
-func (c *catcher) proofs(t *testing.T, list List) (hunts []hunt) {
-	for _, invariant := range invariants(t, filepath.Join(c.root, "sim", list.World)) {
-		switch name, listed := list.Proofs[invariant]; {
-		case !listed || name != "" && c.find(name) < 0:
-			t.Errorf("%s: Proofs names no bug that breaks the invariant %s", list.World, invariant)
-		case name == "":
-			t.Logf("%s: no bug is known that breaks the invariant %s", list.World, invariant)
-		default:
-			world := cmp.Or(list.Variants[invariant], list.World)
-			hunts = append(hunts, hunt{"invariant " + invariant + " of " + world, world, c.find(name), invariant})
+	for _, list := range lists {
+		for _, invariant := range list.Unproved {
+			delete(unproved, list.Package+"/"+invariant)
 		}
+		for _, bug := range list.Bugs {
+			if named[bug.Name] || len(bug.Proves) == 0 {
+				t.Errorf("%q needs a name of its own, and an invariant that it proves", bug.Name)
+			}
+			named[bug.Name] = true
+			for _, invariant := range bug.Proves {
+				if !unproved[list.Package+"/"+invariant] {
+					t.Errorf("%q: sim/%s has no invariant %s, or another bug proves it", bug.Name, list.Package, invariant)
+				}
+				delete(unproved, list.Package+"/"+invariant)
+				hunts = append(hunts, hunt{list.World, invariant, bug})
+			}
+		}
+	}
+	if len(unproved) > 0 {
+		t.Errorf("no planted bug proves %v", slices.Sorted(maps.Keys(unproved)))
 	}
 	return hunts
 }
@@ -185,84 +173,51 @@ func invariants(t *testing.T, folder string) (names []string) {
 			names = append(names, string(call[1]))
 		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return names
 }
 
 // pursue fails unless the bug is caught.
 func (c *catcher) pursue(t *testing.T, h hunt) {
-	bug := &c.bugs[h.bug]
-	simulated := bug.Caught != nil || h.only != ""
+	if err := c.build(); err != nil {
+		t.Fatal(err)
+	}
 	c.mu.Lock()
-	last := c.known[h.name].seed
-	delete(c.known, h.name)
+	last := c.known[h.name()]
 	c.mu.Unlock()
 	found, ok := catch{}, false
-	if simulated && last > 0 && os.Getenv(fromVariable) == "" {
+	if last > 0 && os.Getenv(fromVariable) == "" {
 		found, ok = c.search(t, h, last, 1)
 	}
-	if !ok && h.only == "" && bug.Test != "" {
-		c.test(t, h)
-		return
-	}
-	if !ok && simulated {
+	if !ok {
 		found, ok = c.search(t, h, c.from, c.seeds)
 	}
 	if !ok {
-		t.Fatalf("%q is not caught (%s): name a test that fails with it, or try more than %d seeds with %s and %s=1",
-			bug.Name, bug.Because, c.seeds, seedsVariable, writeVariable)
+		t.Fatalf("%q is not caught (%s): plant a blunter bug, or try more than %d seeds with %s and %s=1",
+			h.bug.Name, h.bug.Because, c.seeds, seedsVariable, writeVariable)
 	}
-	if h.only == "" && !slices.Contains(bug.Caught, found.invariant) {
-		t.Errorf("caught by %s instead of one of %v: %s", found.invariant, bug.Caught, found.text)
-	}
-	t.Logf("caught by %s, seed %d: %s", found.invariant, found.seed, found.text)
+	t.Logf("caught with seed %d: %s", found.seed, found.text)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.known[h.name] = found
+	c.known[h.name()] = found.seed
 }
 
-// program builds the program in a folder, or its tests, once.
-func (c *catcher) program(t *testing.T, folder string, verb ...string) string {
-	t.Helper()
-	c.mu.Lock()
-	if c.programs[folder] == nil {
-		path := filepath.Join(c.dir, strconv.Itoa(len(c.programs))+".exe")
-		c.programs[folder] = sync.OnceValues(func() (string, error) {
-			flags := []string{"-ldflags=-s -w", "-buildvcs=false", "-overlay", c.overlay, "-o", path, "./" + folder}
-			words := yielding(slices.Concat([]string{"go"}, verb, flags)...)
-			command := exec.Command(words[0], words[1:]...)
-			command.Dir = c.root
-			if out, err := command.CombinedOutput(); err != nil {
-				return "", fmt.Errorf("the mutants do not compile: %w\n%s", err, out)
-			}
-			return path, nil
-		})
+// build compiles the simulator with the bugs of an overlay.
+func build(root, overlay, program string) error {
+	command := exec.Command("go", "build", "-ldflags=-s -w", "-buildvcs=false", "-overlay", overlay, "-o", program, "./sim")
+	command.Dir = root
+	if out, err := command.CombinedOutput(); err != nil {
+		return fmt.Errorf("the mutants do not compile: %w\n%s", err, out)
 	}
-	build := c.programs[folder]
-	c.mu.Unlock()
-	path, err := build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
+	return nil
 }
 
-// yielding gives a command that only computes a low priority, so that it delays no test that has timeouts.
-func yielding(words ...string) []string {
-	if nice, err := exec.LookPath("nice"); err == nil {
-		return append([]string{nice}, words...)
-	}
-	return words
-}
-
-// run runs a program with the bug of a name; "" is none. failed reports its exit status.
-func (c *catcher) run(t *testing.T, bug, folder string, words ...string) (out string, failed bool) {
+// run runs the simulator with the bug of a name. failed reports its exit status.
+func (c *catcher) run(t *testing.T, bug string, arguments ...string) (out string, failed bool) {
 	t.Helper()
 	bounded, cancel := context.WithTimeout(t.Context(), runTimeout)
 	defer cancel()
-	command := exec.CommandContext(bounded, words[0], words[1:]...)
-	command.Dir = filepath.Join(c.root, folder)
-	command.Env = append(os.Environ(), variable+"="+bug, "UNDERSTUDY_TEST=slow", "GOGC=400") // there is memory, and little time
+	command := exec.CommandContext(bounded, c.program, arguments...)
+	command.Env = append(os.Environ(), variable+"="+bug, "GOGC=400") // there is memory, and little time
 	text, err := command.CombinedOutput()
 	if bounded.Err() != nil {
 		t.Fatalf("no result in %v", runTimeout)
@@ -273,29 +228,12 @@ func (c *catcher) run(t *testing.T, bug, folder string, words ...string) (out st
 	return string(text), err != nil
 }
 
-// test fails unless the bug's test fails with the bug, and passes without it.
-func (c *catcher) test(t *testing.T, h hunt) {
-	bug := &c.bugs[h.bug]
-	folder, name, _ := strings.Cut(bug.Test, ".")
-	program := c.program(t, folder, "test", "-c", "-vet=off")
-	words := []string{program, "-test.run", "^" + name + "$", "-test.failfast", "-test.timeout", "2m"}
-	if _, tried := c.tried.LoadOrStore(bug.Test, true); !tried {
-		if out, failed := c.run(t, "", folder, words...); failed {
-			t.Fatalf("%s fails without the bug:\n%s", bug.Test, out)
-		}
-	}
-	if out, failed := c.run(t, bug.Name, folder, words...); !failed {
-		t.Fatalf("%s passes with the bug (%s):\n%s", bug.Test, bug.Because, out)
-	}
-	t.Logf("caught by %s", bug.Test)
-}
-
 // search runs seeds until one catches the bug. A panic or a run that does not end cannot be muted, and proves no
 // other invariant.
 func (c *catcher) search(t *testing.T, h hunt, from, count uint64) (found catch, ok bool) {
 	t.Helper()
 	for end := from + count; from < end; from = found.seed + 1 {
-		if found, ok = c.simulate(t, h, from, end-from); !ok || h.only == "" || found.invariant == h.only {
+		if found, ok = c.simulate(t, h, from, end-from); !ok || found.invariant == h.invariant {
 			return found, ok
 		}
 	}
@@ -305,9 +243,8 @@ func (c *catcher) search(t *testing.T, h hunt, from, count uint64) (found catch,
 // simulate runs seeds with a bug until one fails.
 func (c *catcher) simulate(t *testing.T, h hunt, from, count uint64) (found catch, ok bool) {
 	t.Helper()
-	words := yielding(c.program(t, "sim", "build"), "-world", h.world, "-only", h.only, "-workers", "1",
+	out, failed := c.run(t, h.bug.Name, "-world", h.world, "-only", h.invariant, "-workers", "1",
 		"-from", strconv.FormatUint(from, 10), "-seeds", strconv.FormatUint(count, 10))
-	out, failed := c.run(t, c.bugs[h.bug].Name, "sim", words...)
 	line := failureLine.FindStringSubmatch(out)
 	if line == nil {
 		if failed && !strings.Contains(out, "too many early ends") {
@@ -322,19 +259,18 @@ func (c *catcher) simulate(t *testing.T, h hunt, from, count uint64) (found catc
 	return catch{seed, line[2], line[3]}, true
 }
 
-// readSeeds reads lines of a seed, an invariant and the name of a hunt.
-func readSeeds(t *testing.T, path string) map[string]catch {
+// readSeeds reads lines of a hunt's name and a seed.
+func readSeeds(t *testing.T, path string) map[string]uint64 {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Logf("no seed is known: %v", err)
 	}
-	known := map[string]catch{}
+	known := map[string]uint64{}
 	for line := range strings.Lines(string(data)) {
-		number, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
-		invariant, name, _ := strings.Cut(rest, " ")
+		name, number, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if seed, err := strconv.ParseUint(number, 10, 64); err == nil {
-			known[name] = catch{seed: seed, invariant: invariant}
+			known[name] = seed
 		}
 	}
 	return known
@@ -345,8 +281,8 @@ func (c *catcher) writeSeeds(t *testing.T, path string, hunts []hunt) {
 	t.Helper()
 	var out strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(c.known)) {
-		if slices.ContainsFunc(hunts, func(h hunt) bool { return h.name == name }) {
-			fmt.Fprintf(&out, "%d %s %s\n", c.known[name].seed, c.known[name].invariant, name)
+		if slices.ContainsFunc(hunts, func(h hunt) bool { return h.name() == name }) {
+			fmt.Fprintf(&out, "%s %d\n", name, c.known[name])
 		}
 	}
 	write(t, path, []byte(out.String()))

@@ -1,4 +1,4 @@
-// Package mutant plants bugs into the product, to test whether the simulator or a test finds them. It changes
+// Package mutant plants bugs into the product, to test whether the simulator finds them. It changes
 // copies of source files, and has the build use the copies (go build -overlay). So the product
 // itself has no hooks. One program contains all bugs; an environment variable selects one.
 package mutant
