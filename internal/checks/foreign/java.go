@@ -185,15 +185,10 @@ func ZKCli(ctx context.Context, t testing.TB, server string, args ...string) *ex
 	return Java(ctx, t, ZooKeeper39, "org.apache.zookeeper.ZooKeeperMain", append([]string{"-server", server}, args...)...)
 }
 
-// CompileJava compiles a source file against a set into a folder of the test and returns it.
+// CompileJava compiles a source file against a set, once, and returns the folder with its classes.
 func CompileJava(t testing.TB, set Set, source string) string {
 	t.Helper()
-	need(t, "javac", "javac")
-	dir := t.TempDir()
-	if err := run("", "javac", "-nowarn", "-d", dir, "-cp", ClassPath(t, set), source); err != nil {
-		t.Fatal(err)
-	}
-	return dir
+	return Classes(t, ClassPath(t, set), source)
 }
 
 // Maven returns the path of mvn.
