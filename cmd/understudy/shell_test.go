@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"understudy/internal/checks/must"
+	"understudy/internal/tools/fleet"
 )
 
 // asProgram is the variable that makes the test's executable the program.
@@ -36,7 +37,7 @@ func newShell(t *testing.T, program string) *shell {
 	today, err := os.Executable()
 	must.NoError(t, err)
 	dir := t.TempDir()
-	must.NoError(t, os.Symlink(cmp.Or(program, today), filepath.Join(dir, "understudy")))
+	must.NoError(t, os.Symlink(cmp.Or(program, os.Getenv(fleet.ProgramVariable), today), filepath.Join(dir, "understudy")))
 	return &shell{t, dir, []string{asProgram + "=1", "HOME=" + dir, "PATH=" + dir + ":" + os.Getenv("PATH"), "GORACE=atexit_sleep_ms=0"}}
 }
 

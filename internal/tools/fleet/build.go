@@ -9,9 +9,12 @@ import (
 	"slices"
 )
 
+// ProgramVariable names a program that tests use instead of compiling one, such as that of a release.
+const ProgramVariable = "UNDERSTUDY_PROGRAM"
+
 // Build compiles understudy into a temporary directory. It returns the path of the program, the
 // directory, which callers can also use for other files, and a function that removes the directory.
-// flags are flags of go build.
+// flags are flags of go build. Without any, it copies the program of ProgramVariable, if that is set.
 func Build(ctx context.Context, flags ...string) (binary, dir string, remove func(), err error) {
 	dir, err = os.MkdirTemp("", "understudy-built-")
 	if err != nil {
@@ -20,6 +23,9 @@ func Build(ctx context.Context, flags ...string) (binary, dir string, remove fun
 	remove = func() { os.RemoveAll(dir) }
 	binary = filepath.Join(dir, "understudy")
 	command := exec.CommandContext(ctx, "go", slices.Concat([]string{"build", "-o", binary}, flags, []string{"understudy/cmd/understudy"})...)
+	if given := os.Getenv(ProgramVariable); given != "" && len(flags) == 0 {
+		command = exec.CommandContext(ctx, "cp", "--", given, binary)
+	}
 	if output, err := command.CombinedOutput(); err != nil {
 		remove()
 		return "", "", nil, fmt.Errorf("build understudy: %w\n%s", err, output)
