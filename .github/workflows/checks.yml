@@ -9,25 +9,31 @@ on:
 permissions:
   contents: read
 jobs:
-  run:
-    if: github.event_name == 'push' || github.event_name == 'pull_request'
+  # A change gets .ci/run. Otherwise each fixed row of .ci/jobs.toml gets a machine, and so does .ci/explore.
+  table:
     runs-on: ubuntu-24.04
+    outputs:
+      commands: ${{ steps.list.outputs.commands }}
     steps:
       - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
-      - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run
-  nightly:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+      - id: list
+        shell: bash
+        run: |
+          case $GITHUB_EVENT_NAME in
+          push | pull_request) echo run ;;
+          *) .ci/qualify --list | cut -f1 | cut -d/ -f1 | uniq | sed 's/^/run /' && echo explore ;;
+          esac | jq -Rnr '"commands=\([inputs])"' >>"$GITHUB_OUTPUT"
+  check:
+    needs: table
     runs-on: ubuntu-24.04
+    continue-on-error: ${{ matrix.command == 'explore' }}
     strategy:
       fail-fast: false
       matrix:
-        part: [tests, race, planted, matrix, console, seeds, fuzz, vulnerabilities, systems, release, kubernetes]
+        command: ${{ fromJSON(needs.table.outputs.commands) }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -36,4 +42,4 @@ jobs:
         with:
           go-version-file: go.mod
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/nightly ${{ matrix.part }}
+      - run: sudo env PATH="$PATH" .ci/${{ matrix.command }}

@@ -14,6 +14,7 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/tools/fleet"
 )
 
 // programVariable has the path of understudy in a test that runs in its own namespaces.
@@ -37,7 +38,7 @@ type site struct {
 
 // onSite runs the test again in new namespaces, which end with all their processes, and calls do there.
 func onSite(t *testing.T, f family, do func(*site)) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
@@ -48,8 +49,10 @@ func onSite(t *testing.T, f family, do func(*site)) {
 		return
 	}
 	if s.program == "" {
-		s.program = filepath.Join(s.dir, "understudy")
-		s.run("go build -o %s ../../cmd/understudy", s.program)
+		program, _, remove, err := fleet.Build(t.Context())
+		must.NoError(t, err)
+		defer remove()
+		s.program = program
 	}
 	inner := exec.Command(os.Args[0], "-test.v", "-test.timeout=5m", "-test.run=^"+t.Name()+"$")
 	inner.Env = append(os.Environ(), programVariable+"="+s.program)

@@ -133,7 +133,7 @@ func TestConnectExactlyOnce(t *testing.T) {
 
 // TestOlderConnect copies a file through a topic into another file.
 func TestOlderConnect(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	for _, version := range []string{"2.8.2"} {
 		t.Run(version, func(t *testing.T) {
 			topic, dir, want := topicName(t), t.TempDir(), string(lines("line", 1000))

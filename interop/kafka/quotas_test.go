@@ -13,7 +13,7 @@ import (
 
 // TestQuotas limits a producer and a consumer by kafka-configs while the cluster runs.
 func TestQuotas(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	const bytesPerSecond, messages, size = 500_000, 10_000, 1000
 	const saved = 10 * time.Second // a client may use the allowance of this time at once
 	topic, kcat := topicName(t), foreign.Kcat(t)

@@ -162,7 +162,7 @@ var toolFiles = map[string]string{
 
 // TestScriptNames runs what run books have.
 func TestScriptNames(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	var servers [2]string
 	for i := range servers {
 		cluster, err := startCluster(harness.Limited(t), t.TempDir())
@@ -177,7 +177,7 @@ func TestScriptNames(t *testing.T) {
 
 // TestScriptNamesForACLs changes access control lists.
 func TestScriptNamesForACLs(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	var servers [2]string
 	for i := range servers {
 		f := harness.StartFleet(t, fleet.Options{Binary: program, Members: 1, Brokers: 1, BrokerProperties: map[string]string{

@@ -31,7 +31,7 @@ import (
 )
 
 func TestLogsThatWereCompactedBeforeTiering(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	properties := config.TierInto(t.TempDir())
 	properties["rlmm.config.remote.log.metadata.topic.replication.factor"] = "1"
 	readCompacted(t, properties, func(admin *kadm.Client, topics []string) {
@@ -64,7 +64,7 @@ func awaitOnlyRemote(t *testing.T, admin *kadm.Client, topics []string) {
 
 // Consumers read each record once and in order, after random kills, power cuts and outages of the store.
 func TestTieredRecordsOutlastFaults(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	if missing := rig.Missing(); missing != "" {
 		t.Skip(missing)
 	}

@@ -41,7 +41,7 @@ func TestKcat(t *testing.T) {
 
 // apacheTools tests Apache Kafka's command-line tools of one major version.
 func apacheTools(t *testing.T, set foreign.Set) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	topic := topicName(t)
 	tool := func(t *testing.T, input []byte, name string, args ...string) string {
 		t.Helper()

@@ -20,7 +20,7 @@ import (
 // continues without its local state: it reads its counts back from their changelog. No word may be
 // counted twice or forgotten.
 func TestKafkaStreams(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	classes := foreign.CompileJava(t, foreign.Streams, "testdata/CountWords.java")
 	t.Setenv("CLASSPATH", classes)
 	for version, guarantee := range map[string]string{

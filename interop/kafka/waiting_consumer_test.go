@@ -16,7 +16,7 @@ import (
 // A Java consumer at the end of a topic waits in a fetch session, whose requests name no topic. Each kind of fault must
 // strike before it gets the next record.
 func TestFaultsOfWaitingJavaConsumer(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	t.Setenv("CLASSPATH", foreign.CompileJava(t, foreign.Kafka39, "testdata/WaitingConsumer.java"))
 	ctx := harness.Limited(t)
 	cluster, err := understudy.Start(ctx, understudy.Config{Data: t.TempDir(), Faults: true})

@@ -36,7 +36,7 @@ func TestPages(t *testing.T) {
 
 // TestPagesWithEverything runs the procedures on a cluster with all features that could get in their way.
 func TestPagesWithEverything(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, for namespaces of its own")
 	}

@@ -15,12 +15,12 @@ import (
 )
 
 func TestAdministrationUnderApacheController(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	administer(t, cast{ensemble: ours, members: 1, brokers: []kind{apache, ours, ours}, replicas: 2})
 }
 
 func TestAdministrationUnderOurController(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	administer(t, cast{ensemble: ours, members: 1, brokers: []kind{ours, apache, apache}, replicas: 2})
 }
 

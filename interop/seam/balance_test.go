@@ -23,7 +23,7 @@ import (
 // disks. A slow balance is interrupted and cancelled, and another one continued. Then a running broker is retired, and
 // with ours also a dead one.
 func TestGrowAndShrink(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	for _, of := range []kind{ours, apache} {
 		t.Run(string(of), func(t *testing.T) {
 			s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{of, of, of}, properties: map[string]string{
@@ -67,7 +67,7 @@ func TestGrowAndShrink(t *testing.T) {
 // TestTheControllerBalancesUnderLoad lets a third broker fill. Then the controller dies, and the next one makes its
 // replicas again. It returns with an empty disk, and fills like a new broker.
 func TestTheControllerBalancesUnderLoad(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{ours, ours, ours}, properties: map[string]string{
 		"zookeeper.session.timeout.ms": "18000", "offsets.topic.replication.factor": "2", "leader.imbalance.check.interval.seconds": "1",
 		"understudy.auto.balance.enable": "true", "understudy.auto.balance.dead.broker.ms": "2000",

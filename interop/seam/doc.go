@@ -3,5 +3,5 @@
 // same data directories. Every test checks that no acknowledged record was lost, duplicated or
 // reordered, and that the combination under test did occur.
 //
-// The default set takes a few minutes on two cores. UNDERSTUDY_NIGHTLY=1 and UNDERSTUDY_SEAM=all add the rest.
+// UNDERSTUDY_SEAM_LOG=debug and UNDERSTUDY_SEAM_KEEP=DIR keep the whole log of each server.
 package seam

@@ -17,7 +17,7 @@ import (
 // command must still show the leaders that they elected, both under them and under our next
 // controller.
 func TestExplainWithApacheController(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	s := setUp(t, cast{ensemble: apache, members: 1, brokers: []kind{ours, apache, apache}})
 	s.open(t, 1)
 	s.create(t, "/brokers/topics/"+topic, assignment(`"0":[2,3,1]`))

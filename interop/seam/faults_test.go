@@ -15,22 +15,18 @@ import (
 )
 
 func TestFaultsWithOurEnsembleAndOneApacheBroker(t *testing.T) {
-	everyCombination(t)
 	suffer(t, cast{ensemble: ours, brokers: []kind{ours, apache, ours}})
 }
 
 func TestFaultsWithApacheZooKeeperAndOneOfOurBrokers(t *testing.T) {
-	everyCombination(t)
 	suffer(t, cast{ensemble: apache, brokers: []kind{apache, ours, apache}})
 }
 
 func TestFaultsWithApacheBrokersOnOurEnsemble(t *testing.T) {
-	everyCombination(t)
 	suffer(t, cast{ensemble: ours, brokers: []kind{apache, apache, apache}})
 }
 
 func TestFaultsWithOurBrokersOnApacheZooKeeper(t *testing.T) {
-	everyCombination(t)
 	suffer(t, cast{ensemble: apache, brokers: []kind{ours, ours, ours}})
 }
 

@@ -89,7 +89,7 @@ type migration struct {
 }
 
 func newMigration(t *testing.T) *migration {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	s := setUp(t, cast{ensemble: ours, brokers: []kind{ours, ours, ours}, properties: map[string]string{
 		"zookeeper.session.timeout.ms": "18000",
 	}})

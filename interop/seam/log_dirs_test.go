@@ -3,7 +3,6 @@ package seam
 import (
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -44,7 +43,7 @@ func replicasIn(t *testing.T, admin *kadm.Client, broker int32, dir string, topi
 	return logs, copied
 }
 
-// Each kind of broker finishes the moves that the other has begun, after kill -9 and, nightly, after a clean stop.
+// Each kind of broker finishes the moves that the other has begun, after kill -9 and after a clean stop.
 func TestHalfDoneMovesPassBetween(t *testing.T) {
 	a := &archive{stage: setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{ours},
 		properties: map[string]string{"log.cleaner.enable": "false", "replica.fetch.max.bytes": "2000"}}), producerID: -1}
@@ -73,9 +72,6 @@ func TestHalfDoneMovesPassBetween(t *testing.T) {
 		to   kind
 		kill bool
 	}{{apache, true}, {ours, true}, {apache, false}, {ours, false}}
-	if os.Getenv("UNDERSTUDY_NIGHTLY") != "1" {
-		changes = changes[:2]
-	}
 	for _, change := range changes {
 		a.write(t)
 		a.transact(t)

@@ -3,7 +3,6 @@ package seam
 import (
 	"errors"
 	"fmt"
-	"os"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -16,14 +15,6 @@ import (
 var program string
 
 func TestMain(m *testing.M) { foreign.RunWith(m, &program) }
-
-// everyCombination skips tests that are not in the default set.
-func everyCombination(t *testing.T) {
-	t.Helper()
-	if os.Getenv("UNDERSTUDY_SEAM") != "all" {
-		t.Skip("runs with UNDERSTUDY_SEAM=all")
-	}
-}
 
 // awaitInSync waits until each partition of some topics, or of all, has all its replicas in sync.
 // least is the smallest number of replicas that counts as all.

@@ -1,17 +1,12 @@
 package seam
 
-import (
-	"testing"
-
-	"understudy/internal/checks/longtest"
-)
+import "testing"
 
 func TestOurBrokersOnApacheZooKeeper(t *testing.T) {
 	perform(t, cast{ensemble: apache, brokers: []kind{ours, ours, ours}}, 1)
 }
 
 func TestApacheBrokersOnOurEnsemble(t *testing.T) {
-	longtest.RequireNightly(t)
 	perform(t, cast{ensemble: ours, brokers: []kind{apache, apache, apache}}, 1)
 }
 
@@ -20,17 +15,14 @@ func TestOneApacheBrokerAmongOurs(t *testing.T) {
 }
 
 func TestOneOfOursAmongApacheBrokers(t *testing.T) {
-	longtest.RequireNightly(t)
 	perform(t, cast{ensemble: apache, brokers: []kind{apache, ours, apache}}, 2)
 }
 
 func TestOneApacheBrokerAmongOursOnApacheZooKeeper(t *testing.T) {
-	everyCombination(t)
 	perform(t, cast{ensemble: apache, brokers: []kind{ours, apache, ours}}, 2)
 }
 
 func TestOneOfOursAmongApacheBrokersOnOurEnsemble(t *testing.T) {
-	everyCombination(t)
 	perform(t, cast{ensemble: ours, brokers: []kind{apache, ours, apache}}, 2)
 }
 

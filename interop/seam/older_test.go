@@ -29,7 +29,7 @@ import (
 // TestOlderClusterThereAndBack takes over clusters of older releases broker by broker, and gives them back. They have
 // the ZooKeeper and the Java clients of their time, SCRAM and ACLs. Each kind of controller leads the other kind.
 func TestOlderClusterThereAndBack(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	for _, release := range []string{"2.8.2", "3.3.2", "3.6.2"} {
 		t.Run(release, func(t *testing.T) {
 			s := setUp(t, cast{release: release, ensemble: apache, members: 1, brokers: []kind{apache, apache, apache}, listener: "INSIDE", properties: map[string]string{
@@ -154,7 +154,7 @@ func (s *stage) expectDoctor(t *testing.T, want string) (said string) {
 // TestAncientClusterMovesWithOneStop first tries to replace a single broker, which is refused without a change of its
 // files. That broker also misses records, some of them in an old message format.
 func TestAncientClusterMovesWithOneStop(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	for _, release := range []string{"1.1.1", "2.4.1", "2.7.2"} {
 		t.Run(release, func(t *testing.T) {
 			s := setUp(t, cast{release: release, ensemble: apache, members: 1, brokers: []kind{apache, apache},

@@ -63,7 +63,7 @@ func exchangeTiered(t *testing.T, logs ...*tieredLog) {
 
 // Each kind of broker continues with the files of the other, after a shutdown and after a crash.
 func TestTieredDataDirectoriesAreTakenOver(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	s := setUpTiered(t, ours)
 	node := s.broker(1)
 	harness.Start(t, node)

@@ -44,7 +44,7 @@ type scenario struct {
 	brokers  int    // on each side
 	failover bool   // otherwise a switch
 	wayOut   bool   // in the end, Apache's 3.9 replaces the standby's brokers
-	quick    bool   // without Java's clients and an operator's mistakes; the others are nightly
+	quick    bool   // without Java's clients and an operator's mistakes
 }
 
 func TestStandby(t *testing.T) {
@@ -61,9 +61,7 @@ func TestStandby(t *testing.T) {
 		"failover-of-ours":  {source: ours, brokers: 3, failover: true, wayOut: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if longtest.Require(t); !c.quick {
-				longtest.RequireNightly(t)
-			}
+			longtest.Require(t)
 			s := setUp(t, c)
 			s.follow()
 			if c.failover {

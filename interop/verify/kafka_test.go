@@ -26,9 +26,6 @@ func TestKafkaUnderKills(t *testing.T) {
 	for _, kind := range []kind{apache, ours} {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
-			if kind == apache { // this checks only the tool
-				longtest.RequireNightly(t)
-			}
 			f := servers(t, kind, 1, brokerProperties, nil)
 			start(t, f.Members...)
 			start(t, f.Brokers...)
@@ -47,7 +44,7 @@ func TestKafkaUnderKills(t *testing.T) {
 // TestKafka4UnderKills kills one of three KRaft nodes, because Apache Kafka 4 has no ZooKeeper
 // mode.
 func TestKafka4UnderKills(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	t.Parallel()
 	nodes, bootstrap := foreign.KRaft(harness.Limited(t), t, 3)
 	r := launch(t, "kafka", bootstrap, "--transactions", "--duration", "10m", "--min-insync-replicas", "2", "--out", t.TempDir())

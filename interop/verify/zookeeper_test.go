@@ -2,8 +2,6 @@ package verify
 
 import (
 	"testing"
-
-	"understudy/internal/checks/longtest"
 )
 
 // TestZooKeeperUnderKills kills the servers of an ensemble one at a time, the leader included.
@@ -17,7 +15,6 @@ func TestZooKeeperUnderKills(t *testing.T) {
 			t.Parallel()
 			var limits map[string]string
 			if kind == apache { // a JVM that does not catch up within the limits is dropped, and begins again
-				longtest.RequireNightly(t)
 				limits = map[string]string{"initLimit": "120", "syncLimit": "20"}
 			}
 			f := servers(t, kind, 3, nil, limits)

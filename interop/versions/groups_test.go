@@ -31,7 +31,7 @@ func TestGroupOfJavaVersions(t *testing.T) {
 }
 
 func TestMixedGroups(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	const cooperative = quick + " partition.assignment.strategy=org.apache.kafka.clients.consumer.CooperativeStickyAssignor"
 	const modern = "group.protocol=consumer"
 	for name, members := range map[string][]member{

@@ -30,7 +30,7 @@ func TestJava(t *testing.T) {
 }
 
 func TestOtherClientsOfKafka(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	for _, f := range []*family{confluentKafka, kafkaPython, aiokafka, kafkajs, sarama, franzGo, kafkaGo} {
 		f.each(t, useKafka)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 func TestClientsOfZooKeeper(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	for _, f := range []*family{zookeeper, curator, kazoo} {
 		f.each(t, useZooKeeper)
 	}

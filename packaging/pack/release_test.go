@@ -33,7 +33,7 @@ func TestReleaseKeepsFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		output, err := exec.Command("../../.ci/release", folder, "none-none").CombinedOutput()
+		output, err := exec.Command("../../.ci/release", "--trial", folder, "none-none").CombinedOutput()
 		if err == nil || strings.Contains(string(output), "name a new or empty folder") != c.refused {
 			t.Errorf("%s: %v\n%s", name, err, output)
 		}
@@ -56,7 +56,7 @@ func TestReleaseInAWorktree(t *testing.T) {
 		chmod +x packaging/programs
 		git init -q && git add . && git commit -qm one && git worktree add -q --detach ../second && cd ../second
 		git commit -qm two --allow-empty && echo changed >.ci/go-version
-		.ci/release ../dist`, t.TempDir())
+		.ci/release --trial ../dist`, t.TempDir())
 	if output, _ := command.CombinedOutput(); !strings.Contains(string(output), "clone two M .ci/go-version") {
 		t.Errorf("the build runs in no clone with the worktree's commit and files:\n%s", output)
 	}

@@ -30,15 +30,6 @@ func Slow(t testing.TB) {
 	}
 }
 
-// RequireNightly skips the test unless UNDERSTUDY_NIGHTLY=1 is set, too: it takes minutes.
-func RequireNightly(t testing.TB) {
-	t.Helper()
-	Require(t)
-	if os.Getenv("UNDERSTUDY_NIGHTLY") != "1" {
-		t.Skip("runs with UNDERSTUDY_NIGHTLY=1")
-	}
-}
-
 // Overlap is a TestMain for tests that mostly wait for their servers: more of them run at once than there are processors.
 func Overlap(m *testing.M) {
 	if err := flag.Set("test.parallel", "6"); err != nil { // the command line is parsed later, and wins

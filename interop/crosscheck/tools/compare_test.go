@@ -17,9 +17,6 @@ import (
 	ours "understudy/internal/tools/cli/tools"
 )
 
-// sample is the number of calls without UNDERSTUDY_NIGHTLY.
-const sample = 120
-
 // result is what a call has done.
 type result struct {
 	status         int
@@ -27,15 +24,13 @@ type result struct {
 	state          []string
 }
 
-// TestTools takes UNDERSTUDY_TOOLS, a regular expression, for the calls to try instead of a sample.
+// TestTools takes UNDERSTUDY_TOOLS, a regular expression, for the calls to try instead of all.
 func TestTools(t *testing.T) {
 	apache := foreign.StartTools(t)
 	calls := allCalls()
 	rand.New(rand.NewPCG(1, 0)).Shuffle(len(calls), func(i, j int) { calls[i], calls[j] = calls[j], calls[i] })
 	if pattern := os.Getenv("UNDERSTUDY_TOOLS"); pattern != "" {
 		calls = slices.DeleteFunc(calls, func(c call) bool { return !regexp.MustCompile(pattern).MatchString(c.String()) })
-	} else if os.Getenv("UNDERSTUDY_NIGHTLY") != "1" {
-		calls = calls[:sample]
 	}
 	var sides [2]*side
 	var before []string

@@ -2,5 +2,5 @@
 // cluster of its own. It compares the exit statuses, the output, and the state of the clusters afterwards.
 //
 // The calls are valid ones with one mistake each: something is empty, missing, repeated, contradictory, mistyped or
-// out of range. UNDERSTUDY_TEST=all tries a sample, and UNDERSTUDY_NIGHTLY=1 all.
+// out of range.
 package tools

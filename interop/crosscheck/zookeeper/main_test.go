@@ -14,9 +14,9 @@ import (
 )
 
 var (
-	seedFlag       = flag.Int64("seed", 0, "the only seed to run, instead of a fixed and a fresh one")
+	seedFlag       = flag.Int64("seed", 0, "the only seed to run, instead of the fixed one")
 	operationsFlag = flag.Int("operations", 0, "operations for each seed")
-	seedsFlag      = flag.Int("seeds", 1, "fresh seeds to run after the fixed one")
+	seedsFlag      = flag.Int("seeds", 0, "fresh seeds to run after the fixed one")
 	minimizeFlag   = flag.Duration("minimize", time.Minute, "how long to look for fewer steps that show a difference")
 )
 

@@ -22,7 +22,7 @@ import (
 
 // TestOlderServersAreTakenOverAndGivenBack follows docs/migration.md with killed servers and their unchanged zoo.cfg.
 func TestOlderServersAreTakenOverAndGivenBack(t *testing.T) {
-	longtest.RequireNightly(t)
+	longtest.Require(t)
 	for _, old := range []olderServers{
 		{"3.4.6", 1, true}, {"3.4.14", 1, false}, {"3.4.14", 3, false}, {"3.4.14", 3, true},
 		{"3.5.10", 3, true}, {"3.6.4", 3, true}, {"3.7.2", 1, true}, {"3.8.4", 3, true},
