@@ -2,6 +2,7 @@ package controller
 
 import (
 	"slices"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
@@ -13,12 +14,13 @@ type electionRecords struct {
 	*model
 	elections []journal.Election
 	shrinks   map[journal.Cause]int64 // partitions whose ISR has lost members
+	drained   []*drainedLeader        // of the Drain that is the event of this Step
 	newcomers bool                    // new partitions got their first leaders
 }
 
 // note records why a partition's leader and ISR change. Call it after next was written to the
 // znode, while p still has the previous state.
-func (e *electionRecords) note(p *partition, next *cluster.PartitionState) {
+func (e *electionRecords) note(p *partition, next *cluster.PartitionState, now time.Time) {
 	e.noteShrink(p, next)
 	if p.state.Leader == next.Leader {
 		return
@@ -28,7 +30,7 @@ func (e *electionRecords) note(p *partition, next *cluster.PartitionState) {
 		cause = e.causeOf(p, p.state.Leader)
 	}
 	decision := journal.Decision{
-		From: p.state.Leader, To: next.Leader, Cause: cause, Rule: e.ruleOf(p, next),
+		From: p.state.Leader, To: next.Leader, Cause: cause, Rule: e.ruleOf(p, next), Drained: e.handsOver(p, next, now),
 		Replicas: make([]journal.Replica, len(p.assignment.Replicas)),
 	}
 	for i, id := range p.assignment.Replicas {

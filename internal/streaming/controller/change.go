@@ -112,7 +112,7 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 			switch {
 			case results[i].Err == nil:
 				before, next := p.state, wanted[p]
-				w.records.note(p, &next)
+				w.records.note(p, &next, w.now)
 				p.state = next
 				p.state.PartitionEpoch = cluster.PartitionEpoch(results[i].Version)
 				each(outcome{p: p, before: before, written: true})

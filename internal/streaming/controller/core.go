@@ -100,6 +100,7 @@ func (c *Core) Step(event Event, now time.Time) Effects {
 	}
 	c.now = now
 	c.states.records.elections, c.states.records.shrinks, c.states.records.newcomers = nil, nil, false
+	c.states.records.drained = nil
 	c.handle(event)
 	return c.finish()
 }
@@ -193,6 +194,7 @@ func (c *Core) handle(event Event) {
 	case stopReplicaAnswered:
 		c.deletions.onAnswer(event)
 	case *Drain:
+		c.states.records.drained = event.leaders
 		event.then()
 	case alterPartition:
 		c.isrChanges.onRequest(event.request)

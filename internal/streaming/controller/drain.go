@@ -68,10 +68,12 @@ func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, requ
 		}
 		leader.client = client
 	}
+	asked := c.runner.Now()
 	response, err := leader.client.Do(ctx, request)
 	if err != nil {
 		return false, true
 	}
+	leader.confirmed = confirmationOf(request, response.(*kmsg.ListOffsetsResponse), asked)
 	for _, topic := range response.(*kmsg.ListOffsetsResponse).Topics {
 		for i := range topic.Partitions {
 			lags = lags || topic.Partitions[i].ErrorCode == kerr.OffsetNotAvailable.Code

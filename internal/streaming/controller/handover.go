@@ -36,6 +36,7 @@ type drainedLeader struct {
 	all, ahead  []*partition // the shell reads only their names
 	client      peers.Connection
 	lags, fails bool
+	confirmed   confirmation // by its last answer
 }
 
 // isAhead reports whether a partition's leader is replaced no sooner than in Kafka.

@@ -10,8 +10,8 @@ import (
 // Recent is how long an election counts for the account of a cluster.
 const Recent = 24 * time.Hour
 
-// Account is what the journal shows about records that were acknowledged with acks=all. It shows nothing about
-// acks=1: any change of a leader can lose the last of those.
+// Account is what the journal shows about records that were acknowledged with acks=all. For acks=1, see
+// Decision.Drained: any other change of a leader can lose the last of those.
 //
 // The only proof that an election has lost nothing is that a running leader was replaced by a replica in sync. The
 // absence of a record is no proof.

@@ -201,6 +201,10 @@ func TestExplainLast(t *testing.T) {
 		{"a silent broker loses its session", []Wave{
 			wave(1, 0, election("a", 0, 1, 2, Silent, InSync, 0)), wave(2, 6*time.Second, election("a", 1, 1, -1, Lost, NoRule, 0)),
 		}, nil, []string{"Broker 1 stopped answering at 2026-01-02 03:04:05 UTC, 60 s ago.", "", "", "", ""}},
+		{"a planned restart", []Wave{wave(1, 0, handover(1, 2))}, nil, []string{"", "", "", "",
+			"No election has lost a record written with acks=all, and this handover none with acks=1. Nothing to do: all replicas are in sync."}},
+		{"one partition did not drain", []Wave{wave(1, 0, handover(1, 2), election("a", 1, 1, 2, Stopped, InSync, 0))}, nil,
+			[]string{"", "", "", "", proven + "Nothing to do: all replicas are in sync."}},
 		{"a link breaks", []Wave{wave(1, 0, election("a", 0, 1, 2, BrokenLink, InSync, 0))}, nil,
 			[]string{"A link between broker 1 and another broker broke at 2026-01-02 03:04:05 UTC, 60 s ago.", "", "", "", ""}},
 		{"a link takes partitions from both ends", []Wave{wave(1, 0, election("a", 0, 1, 3, BrokenLink, InSync, 0), election("a", 1, 2, 3, BrokenLink, InSync, 0))}, nil,

@@ -284,6 +284,8 @@ func (o *Overview) verdict(f *Failover) (text string, proven bool) {
 		return "Whether acknowledged records are lost is not known: the brokers have to tell what their disks have. ", false
 	case f == nil:
 		return "No election has lost a record written with acks=all. " + limit, true
+	case !slices.ContainsFunc(f.Changes, func(c Change) bool { return !c.Drained }):
+		return "No election has lost a record written with acks=all, and this handover none with acks=1. " + limit, true
 	}
 	return "No election has lost a record written with acks=all; with acks=1, the last ones may be lost. " + limit, true
 }

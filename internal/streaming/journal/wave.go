@@ -105,11 +105,13 @@ type Decision struct {
 	Cause    Cause            `json:"cause"`
 	Rule     Rule             `json:"rule,omitempty"`
 	Replicas []Replica        `json:"replicas,omitempty"` // in the order of the assignment
+	// Drained: the old leader has confirmed that the whole ISR had its records with acks=1, and has taken no more.
+	Drained bool `json:"drained,omitempty"`
 }
 
 // key is the same for equal decisions.
 func (d *Decision) key() string {
-	return fmt.Sprint(d.From, d.To, d.Cause, d.Rule, d.Replicas)
+	return fmt.Sprint(d.From, d.To, d.Cause, d.Rule, d.Replicas, d.Drained)
 }
 
 // Election is the change of one partition's leader.

@@ -54,6 +54,7 @@ type ClusterState struct {
 	Standby          *plan.Answer // nil: the cluster is active
 	Unresponsive     journal.Verdict
 	Silences         []journal.Silence
+	Waves            []journal.Wave // the whole journal
 	LossyElections   []journal.Event
 	PartialElections []journal.Event
 
@@ -311,7 +312,7 @@ func (s *ClusterState) readReports(ctx context.Context, brokers *Client, ensembl
 	kept, err := znodes.Journal(ctx)
 	if err == nil {
 		account := (&journal.Overview{Waves: kept.Waves}).Account(time.Now().Add(-journal.Recent))
-		s.LossyElections, s.PartialElections = account.Losses, account.Partial
+		s.Waves, s.LossyElections, s.PartialElections = kept.Waves, account.Losses, account.Partial
 	}
 	err = cmp.Or(connections, silences, err, s.readDeletions(ctx, znodes))
 	if !s.Sight.Whole() {

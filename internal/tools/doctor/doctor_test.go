@@ -191,6 +191,22 @@ func TestFolderOfAFormerReplicaAfterALoss(t *testing.T) {
 	}
 }
 
+func TestRecordsInFlightAtAHandoverAreNoLoss(t *testing.T) {
+	s := &admin.ClusterState{At: time.Unix(3, 0)}
+	s.Topics = []admin.Topic{{Name: "t"}}
+	for _, test := range []struct {
+		drained, lost bool
+		committed     cluster.Offset
+	}{{drained: true}, {lost: true}, {drained: true, committed: 6, lost: true}} {
+		s.Folders = []admin.Folder{{Broker: 2, Topic: "t", Truncations: []cluster.Truncation{{From: 5, End: 7, Committed: test.committed, TimeMs: 2000}}}}
+		stop := journal.Decision{From: 2, To: 1, Cause: journal.Stopped, Drained: test.drained}
+		s.Waves = []journal.Wave{{At: time.Unix(1, 0), Changes: []journal.Change{{Decision: stop, Partitions: map[string]journal.Spans{"t": {{}}}}}}}
+		if found := checkTruncations(s); len(found) != 1 || (found[0].Kind == RecordsLost) != test.lost {
+			t.Errorf("%+v: %s", test, texts(found))
+		}
+	}
+}
+
 func TestElectionWithoutAnInSyncReplica(t *testing.T) {
 	s := &admin.ClusterState{}
 	s.Topics = []admin.Topic{{Name: "t", Partitions: []admin.Partition{{Topic: "t", Replicas: []int32{1, 2}, InSync: []int32{1}}}}}

@@ -99,7 +99,7 @@ func stillMissing(s *admin.ClusterState, change *journal.Change, replica journal
 // checkTruncations lists the records that replicas had, and that their partitions no longer have.
 func checkTruncations(s *admin.ClusterState) Findings {
 	var found Findings
-	var uncommitted []string
+	var uncommitted, inFlight []string
 	for _, f := range s.Folders {
 		if s.Topic(f.Topic) == nil { // deleted, or the user may not see it
 			continue
@@ -153,11 +153,20 @@ func checkTruncations(s *admin.ClusterState) Findings {
 				if t.DoubtfulPath != "" {
 					where += ", kept for a week in " + t.DoubtfulPath
 				}
-				uncommitted = append(uncommitted, fmt.Sprintf("%s of %s (%s)", offsetsText(t), name, where))
+				records := fmt.Sprintf("%s of %s (%s)", offsetsText(t), name, where)
+				if journal.HandedOver(s.Waves, cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}, cluster.BrokerID(f.Broker), at) {
+					inFlight = append(inFlight, records)
+				} else {
+					uncommitted = append(uncommitted, records)
+				}
 			}
 		}
 	}
 	found = append(found, checkStrays(s)...)
+	if len(inFlight) > 0 {
+		found.add(Note, "Records were in flight at a planned handover: "+admin.Some(inFlight)+".",
+			"Nothing to do: none was acknowledged, so producers send them again, except with acks=0.")
+	}
 	if len(uncommitted) > 0 {
 		// A replica learns late what is committed, so after a loss it cannot exclude acks=all either.
 		found.add(Note, "Records that a new leader did not have are gone: "+admin.Some(uncommitted)+".",
