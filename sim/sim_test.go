@@ -17,6 +17,7 @@ var seeds = map[string]struct{ usual, long int }{
 	"guarantees":   {usual: 16, long: 120},
 	"tiering":      {usual: 4, long: 30},
 	"standby":      {usual: 4, long: 20},
+	"orphans":      {usual: 8, long: 60},
 	"coordination": {usual: 30, long: 500},
 }
 
@@ -28,6 +29,7 @@ var does = map[string]map[string]int{
 	"guarantees":   {"records committed": 100, "mishaps": 1},
 	"tiering":      {"records committed": 100, "local starts moved": 3, "remote reads": 2},
 	"standby":      {"records copied": 50, "acknowledged batches": 50},
+	"orphans":      {"orphans": 1},
 	"coordination": {"entries": 30, "answers": 50},
 }
 

@@ -172,7 +172,7 @@ func chainOf(before uint64, epoch cluster.LeaderEpoch, value string) uint64 {
 
 // afterStep looks at a broker that has done something.
 func (c *checker) afterStep(b *broker) {
-	if b.rep == nil {
+	if b.rep == nil || c.w.config.losesRecords {
 		return
 	}
 	if c.w.sites != nil {
@@ -817,7 +817,7 @@ func (c *checker) sessionEnded(id jute.SessionID) {
 // started checks a broker after its start: its disk is read with the first step. A log that is
 // shorter than before a kill has lost data that the page cache keeps.
 func (c *checker) started(b *broker) {
-	if c.w.sites != nil {
+	if c.w.sites != nil || c.w.config.losesRecords {
 		return
 	}
 	for _, p := range c.parts {

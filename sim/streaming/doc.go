@@ -170,6 +170,7 @@
 //	                       committed in the coordinator's log
 //	transaction-offset     a transaction's offset is visible if the transaction is committed, and only then
 //	transaction-hangs      after the last fault, every transaction ends
+//	orphan-outcome         a transaction that a power failure leaves open ends as its coordinator's log says
 //	fenced-producer        a producer's requests fail after another one has got its transactional id
 //	last-stable-offset     it is the first offset of the oldest open transaction, or the high watermark
 //	read-committed         readers of committed records get those of all committed transactions, and no others;

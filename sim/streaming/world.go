@@ -93,6 +93,7 @@ type config struct {
 	rejects                     bool          // ... and links between brokers are cut by firewalls that refuse connections
 	compactsTransactions        bool          // the topic of transactions has cleanup.policy=compact
 	keepsDeletions              bool          // ... and a delete.retention.ms that is longer than the run
+	losesRecords                bool          // committed ones, so the checker does not follow the logs; see Orphans
 	tier                        tierConfig    // see Tiering
 }
 

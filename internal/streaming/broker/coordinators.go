@@ -167,7 +167,7 @@ func (b *Broker) startTransactions() {
 	self := &leaders.Broker{
 		ID: b.id, Metadata: b.metadata, Network: b.outside.Network, RequestTimeout: b.config.RequestTimeout, Runner: b.runner, Logger: b.logger,
 	}
-	b.txnLeaders = &leaders.Markers{Broker: self, Replicas: b.replicas, Groups: b.groups}
+	b.txnLeaders = &leaders.Markers{Broker: self, Replicas: b.replicas, Logs: b.logs, Groups: b.groups}
 	b.markers = txn.NewMarkerWriter(b.txnLeaders, b.outside.NewRunner(), b.logger)
 	b.transactions = txn.New(b.transactionConfig())
 	b.replicas.OnRoleChange(txn.Topic, b.standby.WhileActive(b.transactions.OnRoleChange))
@@ -176,7 +176,7 @@ func (b *Broker) startTransactions() {
 
 func (b *Broker) newOrphans() *leaders.Orphans {
 	return &leaders.Orphans{
-		Markers: b.txnLeaders, Logs: b.logs, Transactions: b.transactions, Partitions: b.sizes.Of(txn.Topic), States: b.registry.PresentStates,
+		Markers: b.txnLeaders, Transactions: b.transactions, Partitions: b.sizes.Of(txn.Topic), States: b.registry.PresentStates,
 	}
 }
 

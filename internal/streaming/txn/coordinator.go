@@ -213,8 +213,7 @@ type image struct {
 
 type loadedID struct {
 	lifecycle.Metadata
-	outdated bool                     // a later record may be lost
-	before   []cluster.TopicPartition // the partitions in the record before
+	outdated bool // a later record may be lost
 }
 
 // Replay applies the next record.
@@ -234,7 +233,7 @@ func (i *image) Replay(_ record.Batch, r *record.Record) error {
 		}
 		return fmt.Errorf("transactional id %s: %w", id, err)
 	}
-	i.ids[id] = loadedID{Metadata: metadata, before: i.ids[id].Partitions}
+	i.ids[id] = loadedID{Metadata: metadata}
 	return nil
 }
 
@@ -256,7 +255,6 @@ func (i *image) Machines(now time.Time) iter.Seq[*lifecycle.Transaction] {
 	return func(yield func(*lifecycle.Transaction) bool) {
 		for _, id := range slices.Sorted(maps.Keys(i.ids)) {
 			restored := lifecycle.Restore(id, i.settings, i.ids[id].Metadata, now)
-			restored.EndedIn(i.ids[id].before)
 			if i.ids[id].outdated {
 				restored.Distrust()
 			}

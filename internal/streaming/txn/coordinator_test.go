@@ -87,13 +87,13 @@ func (l *markerLeader) LeaderOf(cluster.TopicPartition) (cluster.BrokerID, bool)
 	return 1, true
 }
 
-func (l *markerLeader) WriteMarkers(_ context.Context, _ cluster.BrokerID, markers []Marker, done func([][]*kerr.Error, error)) {
-	var errs [][]*kerr.Error
+func (l *markerLeader) WriteMarkers(_ context.Context, _ cluster.BrokerID, markers []Marker, done func([]MarkerResult, error)) {
+	var results []MarkerResult
 	for _, m := range markers {
 		l.written.Add(int32(len(m.Partitions)))
-		errs = append(errs, make([]*kerr.Error, len(m.Partitions)))
+		results = append(results, MarkerResult{Errs: make([]*kerr.Error, len(m.Partitions))})
 	}
-	done(errs, nil)
+	done(results, nil)
 }
 
 func newStage(t *testing.T, log *slowLog) *stage {

@@ -27,15 +27,24 @@ type Marker struct {
 	Guard            producers.Guard // if the leader itself has decided
 }
 
+// MarkerResult is a leader's answer to a Marker.
+type MarkerResult struct {
+	Errs     []*kerr.Error // for each partition; nil for success
+	Receipts lifecycle.Receipts
+}
+
+// ReceiptsTag is a tagged field of WriteTxnMarkers. If the request has it, without a value, each producer in the response
+// has it with lifecycle.Receipts.
+const ReceiptsTag = 10024
+
 // Leaders finds the leaders of partitions, and sends markers to them.
 type Leaders interface {
 	// LeaderOf returns a partition's leader, or NoBroker if it currently has none. exists is false
 	// if the partition was deleted.
 	LeaderOf(tp cluster.TopicPartition) (leader cluster.BrokerID, exists bool)
 	// WriteMarkers asks a leader to write markers, and calls done once, possibly before it returns.
-	// errs has an error for each partition of each marker, nil for success. If err is not nil, no
-	// result is known.
-	WriteMarkers(ctx context.Context, leader cluster.BrokerID, markers []Marker, done func(errs [][]*kerr.Error, err error))
+	// results are in the order of the markers. If err is not nil, none is known.
+	WriteMarkers(ctx context.Context, leader cluster.BrokerID, markers []Marker, done func(results []MarkerResult, err error))
 }
 
 const (
@@ -77,10 +86,10 @@ type ending struct {
 
 // endingTransaction is a transaction whose partitions do not all have their marker yet.
 type endingTransaction struct {
-	coordinator *Coordinator
-	lifecycle.Markers
-	left  int              // partitions without their marker; guarded by MarkerWriter.mu
-	retry background.Retry // guarded by MarkerWriter.mu
+	coordinator       *Coordinator
+	lifecycle.Markers                  // MarkerWriter.mu guards its Receipts while left > 0
+	left              int              // partitions without their marker; guarded by MarkerWriter.mu
+	retry             background.Retry // guarded by MarkerWriter.mu
 }
 
 // epoch returns the coordinator's epoch for the markers, or an error if they must not be sent now. A broker
@@ -234,13 +243,13 @@ func (w *MarkerWriter) send(leader cluster.BrokerID, endings []*ending, done fun
 		done()
 		return
 	}
-	w.leaders.WriteMarkers(w.ctx, leader, markers, func(errs [][]*kerr.Error, err error) {
+	w.leaders.WriteMarkers(w.ctx, leader, markers, func(results []MarkerResult, err error) {
 		for i, e := range endings {
 			if err != nil {
 				w.retry(e.transaction, e.partitions)
 				continue
 			}
-			w.answered(leader, e, errs[i])
+			w.answered(leader, e, results[i])
 		}
 		done()
 	})
@@ -248,11 +257,11 @@ func (w *MarkerWriter) send(leader cluster.BrokerID, endings []*ending, done fun
 
 // answered handles the leader's result for each partition: the marker is written or unnecessary, another
 // coordinator writes it, or it must be sent again (TransactionMarkerRequestCompletionHandler).
-func (w *MarkerWriter) answered(leader cluster.BrokerID, e *ending, errs []*kerr.Error) {
+func (w *MarkerWriter) answered(leader cluster.BrokerID, e *ending, result MarkerResult) {
 	var again []cluster.TopicPartition
 	written := 0
 	for i, tp := range e.partitions {
-		switch code := errs[i]; {
+		switch code := result.Errs[i]; {
 		case code == nil, errors.Is(code, kerr.UnsupportedForMessageFormat), errors.Is(code, kerr.UnsupportedVersion):
 			written++
 		case errors.Is(code, kerr.InvalidProducerEpoch):
@@ -267,6 +276,9 @@ func (w *MarkerWriter) answered(leader cluster.BrokerID, e *ending, errs []*kerr
 			again = append(again, tp)
 		}
 	}
+	w.mu.Lock()
+	e.transaction.Receipts = append(e.transaction.Receipts, result.Receipts...)
+	w.mu.Unlock()
 	w.retry(e.transaction, again)
 	w.written(e.transaction, written)
 }

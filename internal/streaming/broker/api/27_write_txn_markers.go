@@ -48,12 +48,12 @@ func (h *transactionHandlers) handleWriteTxnMarkers(request *wire.Request) {
 		refuseMarkers(request, kerr.NotLeaderForPartition) // a coordinator tries again
 		return
 	}
-	h.markers.Append(markers, request.Connection, func(errs [][]*kerr.Error) {
-		if slices.ContainsFunc(errs, isLate) {
+	h.markers.Append(markers, request.Connection, func(results []txn.MarkerResult) {
+		if slices.ContainsFunc(results, isLate) {
 			request.CloseConnection()
 			return
 		}
-		replyMarkers(request, errs)
+		replyMarkers(request, results)
 	})
 }
 
@@ -85,38 +85,43 @@ func (h *transactionHandlers) awaitCoordinators(markers []txn.Marker) bool {
 // isLate reports whether a marker came on an old connection (commitlog.AppendOptions). The
 // coordinator no longer waits for the answer. If it does, because an administrator sent the later
 // marker, it connects again and repeats its request.
-func isLate(errs []*kerr.Error) bool { return slices.Contains(errs, kerr.NetworkException) }
+func isLate(result txn.MarkerResult) bool { return slices.Contains(result.Errs, kerr.NetworkException) }
 
 func refuseMarkers(request *wire.Request, err error) {
 	body := request.Body.(*kmsg.WriteTxnMarkersRequest)
-	errs := make([][]*kerr.Error, len(body.Markers))
+	results := make([]txn.MarkerResult, len(body.Markers))
 	for i := range body.Markers {
 		for _, topic := range body.Markers[i].Topics {
-			errs[i] = append(errs[i], slices.Repeat([]*kerr.Error{refusal.Of(err)}, len(topic.Partitions))...)
+			results[i].Errs = append(results[i].Errs, slices.Repeat([]*kerr.Error{refusal.Of(err)}, len(topic.Partitions))...)
 		}
 	}
-	replyMarkers(request, errs)
+	replyMarkers(request, results)
 }
 
 // replyMarkers answers with an error for each partition of each marker, in their order. After a change of leaders, Apache's
 // coordinator can send several markers of one producer. It reads only one entry for each producer
 // (WriteTxnMarkersResponse.errorsByProducerId), and would wait for the others for ever.
-func replyMarkers(request *wire.Request, errs [][]*kerr.Error) {
+func replyMarkers(request *wire.Request, results []txn.MarkerResult) {
 	body := request.Body.(*kmsg.WriteTxnMarkersRequest)
 	response := respond[*kmsg.WriteTxnMarkersResponse](request)
+	_, wantsReceipts := cluster.Tagged(&body.UnknownTags, txn.ReceiptsTag)
 	entries := map[int64]int{}
 	for i, m := range body.Markers {
 		if _, found := entries[m.ProducerID]; !found {
 			entries[m.ProducerID] = len(response.Markers)
 			response.Markers = append(response.Markers, kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID})
 		}
-		entry := &response.Markers[entries[m.ProducerID]]
+		entry, errs := &response.Markers[entries[m.ProducerID]], results[i].Errs
+		if wantsReceipts {
+			earlier, _ := cluster.Tagged(&entry.UnknownTags, txn.ReceiptsTag)
+			entry.UnknownTags.Set(txn.ReceiptsTag, append(earlier, results[i].Receipts...))
+		}
 		for _, topic := range m.Topics {
 			answer := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: topic.Topic}
 			for _, partition := range topic.Partitions {
 				answer.Partitions = append(answer.Partitions,
-					kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: partition, ErrorCode: refusal.Code(errs[i][0])})
-				errs[i] = errs[i][1:]
+					kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: partition, ErrorCode: refusal.Code(errs[0])})
+				errs = errs[1:]
 			}
 			entry.Topics = append(entry.Topics, answer)
 		}

@@ -19,7 +19,7 @@ import (
 // is the coordinator. v1 only those that run for longer than a duration (KIP-994).
 
 func (h *transactionHandlers) listTransactionsAPI() api {
-	return api{key: 66, max: 1, handle: h.handleListTransactions}
+	return api{key: 66, max: 1, waits: true, handle: h.handleListTransactions}
 }
 
 func (h *transactionHandlers) handleListTransactions(request *wire.Request) {
@@ -58,11 +58,15 @@ func (h *transactionHandlers) addClaims(request *wire.Request, question []byte, 
 	if err := h.may(request, access.ClusterAction, access.Cluster); err != nil {
 		return err
 	}
-	var open []txn.Open
-	if json.Unmarshal(question, &open) != nil {
+	var asked txn.Question
+	if json.Unmarshal(question, &asked) != nil {
 		return kerr.InvalidRequest
 	}
-	answer, err := json.Marshal(h.transactions.Claims(h.runner.Now(), open))
+	claims, err := h.transactions.Answer(h.runner.Now(), asked)
+	if err != nil {
+		return err
+	}
+	answer, err := json.Marshal(claims)
 	response.UnknownTags.Set(txn.ClaimsTag, answer)
 	return err
 }

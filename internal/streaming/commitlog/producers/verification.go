@@ -71,6 +71,7 @@ type Watched struct {
 	Epoch            int16
 	CoordinatorEpoch int32 // of the producer's last marker, or -1
 	First            cluster.Offset
+	LastTimestampMs  int64
 	Guard            Guard
 }
 
@@ -80,7 +81,7 @@ func (t *Table) Watch(nowMs int64) (open []Watched) {
 		if p := t.producers[x.producerID]; p != nil && p.txnFirst == x.first {
 			v := t.verification(p.id, nowMs)
 			v.watched = x.first
-			open = append(open, Watched{p.id, p.epoch, p.coordinatorEpoch, x.first, v.guard})
+			open = append(open, Watched{p.id, p.epoch, p.coordinatorEpoch, x.first, p.lastTimestamp, v.guard})
 		}
 	}
 	return open

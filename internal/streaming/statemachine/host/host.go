@@ -48,19 +48,24 @@ func (e *LostError) Unwrap() error { return e.Err }
 
 // Image collects the content of a partition while it is read, and makes the machines of it.
 type Image[M statemachine.Machine] interface {
+	Reader
+	// Machines makes the machines, in the order of their ids.
+	Machines(now time.Time) iter.Seq[M]
+	// String describes the content for the broker's log file.
+	String() string
+}
+
+// Reader takes the content of a partition, in the order of its offsets.
+type Reader interface {
 	// Replay takes the next record. The record's bytes are valid during the call only. An error means
 	// that the record cannot be understood; the others still count.
 	Replay(batch record.Batch, r *record.Record) error
 	// EndTransaction takes a control batch: a producer's transaction has ended.
 	EndTransaction(producerID int64, committed bool)
-	// Lost reports that records are missing here. What the image has so far may be out of date.
+	// Lost reports that records are missing here. What the reader has so far may be out of date.
 	Lost()
 	// Finish is called after the last record. Its error is as Replay's.
 	Finish() error
-	// Machines makes the machines, in the order of their ids.
-	Machines(now time.Time) iter.Seq[M]
-	// String describes the content for the broker's log file.
-	String() string
 }
 
 // Config configures a Host. All fields are required, except Sweep and Runner.

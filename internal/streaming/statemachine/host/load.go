@@ -12,7 +12,6 @@ import (
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/streaming/statemachine"
 )
 
 const (
@@ -31,7 +30,8 @@ func (s *shard[M]) load(ctx context.Context) {
 	begun := s.host.background.Now()
 	retry := background.Retry{First: loadRetryFirst, Last: loadRetryMax}
 	for {
-		image, err := s.readAll(ctx, begun)
+		image := s.host.config.NewImage()
+		err := s.readAll(ctx, begun, image)
 		if err == nil {
 			s.loaded(image, begun)
 			return
@@ -45,6 +45,17 @@ func (s *shard[M]) load(ctx context.Context) {
 	}
 }
 
+// Reread passes the log of a loaded partition to a reader. It waits for the disk, but not for a repair.
+func (h *Host[M]) Reread(partition int32, reader Reader) error {
+	h.mu.RLock()
+	s := h.mu.shards[partition]
+	h.mu.RUnlock()
+	if s == nil || !s.in(active) {
+		return kerr.NotCoordinator
+	}
+	return s.readAll(context.Background(), time.Time{}, reader)
+}
+
 func (s *shard[M]) logger() *slog.Logger {
 	return s.host.config.Logger.With("topic", s.tp.Topic, "partition", s.tp.Partition, "leaderEpoch", s.epoch)
 }
@@ -55,30 +66,30 @@ func (s *shard[M]) logger() *slog.Logger {
 //
 // Records that are lost must not disable all machines of the partition for ever. Loading continues after
 // them, and the log says so.
-func (s *shard[M]) readAll(ctx context.Context, begun time.Time) (Image[M], error) {
+func (s *shard[M]) readAll(ctx context.Context, begun time.Time, image Reader) error {
 	if !s.host.background.Wait(ctx, time.Time{}, s.host.loaders) {
-		return nil, ctx.Err()
+		return ctx.Err()
 	}
 	defer func() { s.host.loaders <- struct{}{} }()
-	reading := reading[M]{begun: begun, image: s.host.config.NewImage()}
+	reading := reading{begun: begun, image: image}
 	for {
 		if done, err := s.readSome(&reading); done || err != nil {
-			return reading.image, err
+			return err
 		}
 	}
 }
 
 // reading is a replay in progress.
-type reading[M statemachine.Machine] struct {
+type reading struct {
 	begun      time.Time // of the first attempt
-	image      Image[M]
+	image      Reader
 	next       cluster.Offset
 	buffer     []byte
 	unreadable []error // the first of each batch
 }
 
 // readSome replays up to LoadBufferBytes. done reports that the end is reached.
-func (s *shard[M]) readSome(r *reading[M]) (done bool, err error) {
+func (s *shard[M]) readSome(r *reading) (done bool, err error) {
 	if s.in(closed) {
 		return false, kerr.NotCoordinator
 	}
@@ -112,14 +123,14 @@ func (s *shard[M]) readSome(r *reading[M]) (done bool, err error) {
 	return false, nil
 }
 
-func (r *reading[M]) note(err error) {
+func (r *reading) note(err error) {
 	if err != nil {
 		r.unreadable = append(r.unreadable, err)
 	}
 }
 
 // replay adds whole batches to the image.
-func (r *reading[M]) replay(data []byte) error {
+func (r *reading) replay(data []byte) error {
 	for batch, err := range record.All(data) {
 		if err != nil {
 			return err
@@ -133,7 +144,7 @@ func (r *reading[M]) replay(data []byte) error {
 }
 
 // replayBatch returns the first error, and continues after it.
-func replayBatch[M statemachine.Machine](image Image[M], batch record.Batch) (unreadable error) {
+func replayBatch(image Reader, batch record.Batch) (unreadable error) {
 	if batch.Control() {
 		marker, known, err := batch.Marker()
 		if err != nil || !known {

@@ -13,12 +13,14 @@ import (
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/txn"
+	"understudy/internal/streaming/txn/lifecycle"
 )
 
 // Markers sends the transaction coordinator's markers to the leaders of partitions.
 type Markers struct {
 	*Broker
 	Replicas *replication.Manager
+	Logs     *commitlog.Manager
 	Groups   *group.Coordinator
 }
 
@@ -33,9 +35,9 @@ func (l *Markers) LeaderOf(tp cluster.TopicPartition) (cluster.BrokerID, bool) {
 }
 
 // WriteMarkers implements txn.Leaders.
-func (l *Markers) WriteMarkers(ctx context.Context, leader cluster.BrokerID, markers []txn.Marker, done func([][]*kerr.Error, error)) {
+func (l *Markers) WriteMarkers(ctx context.Context, leader cluster.BrokerID, markers []txn.Marker, done func([]txn.MarkerResult, error)) {
 	if leader == l.ID {
-		l.Append(markers, 0, func(errs [][]*kerr.Error) { done(errs, nil) })
+		l.Append(markers, 0, func(results []txn.MarkerResult) { done(results, nil) })
 		return
 	}
 	var partitions []cluster.TopicPartition
@@ -54,6 +56,7 @@ func (l *Markers) WriteMarkers(ctx context.Context, leader cluster.BrokerID, mar
 
 func markersRequest(markers []txn.Marker) *kmsg.WriteTxnMarkersRequest {
 	request := &kmsg.WriteTxnMarkersRequest{Version: 1}
+	request.UnknownTags.Set(txn.ReceiptsTag, nil)
 	for _, m := range markers {
 		marker := kmsg.NewWriteTxnMarkersRequestMarker()
 		marker.ProducerID, marker.ProducerEpoch, marker.Committed = m.Producer.ID, m.Producer.Epoch, m.Commit
@@ -70,38 +73,40 @@ func markersRequest(markers []txn.Marker) *kmsg.WriteTxnMarkersRequest {
 	return request
 }
 
-// markersAnswer returns the errors of a response in the order of the markers. If the response lacks
+// markersAnswer returns the results of a response in the order of the markers. If the response lacks
 // a partition, its error makes the coordinator send the marker again.
-func markersAnswer(markers []txn.Marker, response *kmsg.WriteTxnMarkersResponse) [][]*kerr.Error {
+func markersAnswer(markers []txn.Marker, response *kmsg.WriteTxnMarkersResponse) []txn.MarkerResult {
 	type place struct {
 		producer int64
 		tp       cluster.TopicPartition
 	}
-	codes := map[place]int16{}
+	codes, receipts := map[place]int16{}, map[int64]lifecycle.Receipts{}
 	for i := range response.Markers {
+		receipts[response.Markers[i].ProducerID], _ = cluster.Tagged(&response.Markers[i].UnknownTags, txn.ReceiptsTag)
 		for _, topic := range response.Markers[i].Topics {
 			for _, partition := range topic.Partitions {
 				codes[place{response.Markers[i].ProducerID, cluster.TopicPartition{Topic: topic.Topic, Partition: partition.Partition}}] = partition.ErrorCode
 			}
 		}
 	}
-	errs := make([][]*kerr.Error, len(markers))
+	results := make([]txn.MarkerResult, len(markers))
 	for i, m := range markers {
+		results[i].Receipts = receipts[m.Producer.ID]
 		for _, tp := range m.Partitions {
 			code, found := codes[place{m.Producer.ID, tp}]
 			if !found {
 				code = kerr.UnknownServerError.Code
 			}
-			errs[i] = append(errs[i], kerr.TypedErrorForCode(code))
+			results[i].Errs = append(results[i].Errs, kerr.TypedErrorForCode(code))
 		}
 	}
-	return errs
+	return results
 }
 
 // Append writes markers to partitions that this broker leads. connection is the number of the
 // connection on which they came, 0 if this broker is the coordinator. When a marker in the offsets
 // topic is replicated, the offsets of its transaction become visible.
-func (l *Markers) Append(markers []txn.Marker, connection uint64, done func(errs [][]*kerr.Error)) {
+func (l *Markers) Append(markers []txn.Marker, connection uint64, done func([]txn.MarkerResult)) {
 	var parts []replication.AppendPart
 	now := l.Runner.Now().UnixMilli()
 	for _, m := range markers {
@@ -116,18 +121,30 @@ func (l *Markers) Append(markers []txn.Marker, connection uint64, done func(errs
 	}
 	l.Replicas.Append(replication.AppendRequest{
 		Parts: parts, Acks: replication.AcksAll, Timeout: l.RequestTimeout, Origin: commitlog.Coordinator, Connection: connection,
-	}, func(results []replication.AppendResult) {
-		errs := make([][]*kerr.Error, len(markers))
+	}, func(appended []replication.AppendResult) {
+		results := make([]txn.MarkerResult, len(markers))
 		for i, m := range markers {
 			for _, tp := range m.Partitions {
-				err := results[0].Err
-				results = results[1:]
+				at, err := appended[0].Info, appended[0].Err
+				appended = appended[1:]
 				if err == nil && tp.Topic == group.Topic {
 					l.Groups.EndTransaction(tp.Partition, m.Producer.ID, m.Commit)
 				}
-				errs[i] = append(errs[i], refusal.Of(err))
+				if err == nil {
+					results[i].Receipts = results[i].Receipts.With(l.place(m.Producer.ID, tp, at.LastLeaderEpoch, at.Last))
+				}
+				results[i].Errs = append(results[i].Errs, refusal.Of(err))
 			}
 		}
-		done(errs)
+		done(results)
 	})
+}
+
+// place returns the place of a producer's batch.
+func (l *Markers) place(producerID int64, tp cluster.TopicPartition, epoch cluster.LeaderEpoch, offset cluster.Offset) lifecycle.Place {
+	var topic cluster.TopicID
+	if log := l.Logs.Get(tp); log != nil {
+		topic = log.TopicID()
+	}
+	return lifecycle.Place{Stream: lifecycle.StreamOf(producerID, tp, topic), LeaderEpoch: epoch, Offset: offset}
 }

@@ -1,6 +1,8 @@
 package lifecycle
 
 import (
+	"cmp"
+	"encoding/hex"
 	"reflect"
 	"testing"
 	"time"
@@ -343,4 +345,29 @@ func TestLateMarkersCompleteNothing(t *testing.T) {
 	b.expect("state", b.tx.Status, PrepareCommit)
 	b.marked()
 	b.expect("state", b.tx.Status, CompleteCommit)
+}
+
+func TestReceiptsAreInTheCompleteRecordIfTheyFit(t *testing.T) {
+	for refusal, want := range map[error]int{kerr.NotEnoughReplicas: 1, kerr.MessageTooLarge: 0} {
+		b := newBench(t)
+		p := b.init(nobody, 7).Producer
+		if code := cmp.Or(b.add(p, []cluster.TopicPartition{{Topic: "t"}}), b.end(p, true)); code != nil {
+			t.Fatal(code)
+		}
+		b.markers[0].Receipts, b.fail = Receipts{}.With(Place{}), refusal
+		b.marked()
+		b.fail = nil
+		b.run(func(out *statemachine.Effects) { b.tx.Tick(b.now.Add(writeRetry), out) })
+		b.init(nobody, NoProducer)
+		if complete, next := b.log[3], b.log[4]; len(complete.Headers) != want || len(next.Headers) > 0 {
+			t.Errorf("after %v: the headers are %v, then %v", refusal, complete.Headers, next.Headers)
+		}
+	}
+}
+
+func TestStoredFormOfAReceipt(t *testing.T) {
+	place := Place{StreamOf(7, cluster.TopicPartition{Topic: "t", Partition: 2}, cluster.TopicID{1}), 3, 4}
+	if got := hex.EncodeToString(Receipts{}.With(place)); got != "def0a6f28364d19d"+"00000003"+"0000000000000004" {
+		t.Error(got)
+	}
 }

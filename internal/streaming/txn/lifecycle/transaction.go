@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/statemachine"
 )
@@ -108,8 +109,8 @@ type Transaction struct {
 	wake      time.Time
 	held      *held
 
-	loadedAt time.Time                // see Claim
-	endedIn  []cluster.TopicPartition // the partitions of the last complete transaction, if they are known
+	loadedAt time.Time // see Claims
+	receipts Receipts  // for the Complete record; nil unless that is the next one
 }
 
 // New returns the state of an id that no producer has used yet.
@@ -224,7 +225,11 @@ func (t *Transaction) Expire(now time.Time, out *statemachine.Effects) {
 func (t *Transaction) write(now time.Time, next Metadata, out *statemachine.Effects, done func(now time.Time, code *kerr.Error, out *statemachine.Effects)) {
 	next.UpdateMs = now.UnixMilli()
 	t.writing = true
-	out.Write(statemachine.Write{Records: []statemachine.Record{{Key: encodeKey(t.id), Value: encodeValue(&next)}}, Acknowledged: true,
+	state := statemachine.Record{Key: encodeKey(t.id), Value: encodeValue(&next)}
+	if len(t.receipts) > 0 {
+		state.Headers = []record.Header{{Key: ReceiptsHeader, Value: t.receipts}}
+	}
+	out.Write(statemachine.Write{Records: []statemachine.Record{state}, Acknowledged: true,
 		OnComplete: func(now time.Time, err error, out *statemachine.Effects) {
 			t.writing = false
 			began := t.Status != Ongoing
@@ -385,6 +390,7 @@ type Markers struct {
 	Producer        Producer
 	Commit          bool
 	Partitions      []cluster.TopicPartition
+	Receipts        Receipts // the writer of the markers adds them
 
 	of       *Transaction
 	decision int
@@ -392,7 +398,7 @@ type Markers struct {
 
 func (t *Transaction) sendMarkers(out *statemachine.Effects) {
 	t.decisions++
-	out.Reply(t.settings.Markers, Markers{t.id, t.Producer(), t.Status == PrepareCommit, t.Partitions, t, t.decisions})
+	out.Reply(t.settings.Markers, Markers{t.id, t.Producer(), t.Status == PrepareCommit, t.Partitions, nil, t, t.decisions})
 }
 
 // Awaits reports whether markers are those of the decision that is being carried out.
@@ -407,7 +413,7 @@ func (t *Transaction) MarkersWritten(now time.Time, m *Markers, out *statemachin
 	if !t.Awaits(m) {
 		return
 	}
-	t.marked = true
+	t.marked, t.receipts = true, m.Receipts
 	if !t.writing {
 		t.complete(now, out)
 	}
@@ -415,7 +421,7 @@ func (t *Transaction) MarkersWritten(now time.Time, m *Markers, out *statemachin
 
 func (t *Transaction) complete(now time.Time, out *statemachine.Effects) {
 	next := t.Metadata
-	next.Partitions, t.endedIn = nil, t.Partitions
+	next.Partitions = nil
 	next.Status = CompleteAbort
 	if t.Status == PrepareCommit {
 		next.Status = CompleteCommit
@@ -425,6 +431,9 @@ func (t *Transaction) complete(now time.Time, out *statemachine.Effects) {
 		next.ProducerID, next.ProducerEpoch, next.PreviousID, next.NextID = successor.ID, successor.Epoch, t.ProducerID, NoProducer
 	}
 	t.write(now, next, out, func(now time.Time, code *kerr.Error, _ *statemachine.Effects) {
+		if code == nil || code == kerr.UnknownServerError { // they may have made the record too large
+			t.receipts = nil
+		}
 		switch {
 		case code != nil:
 			t.wake = now.Add(writeRetry)
