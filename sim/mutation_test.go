@@ -38,7 +38,7 @@ func TestMutations(t *testing.T) {
 		mutant.List{Package: "streaming", World: "streaming", Bugs: streamingBugs},
 		mutant.List{Package: "streaming", World: "standby", Bugs: standbyBugs, Unproved: []string{"source-written"}},
 		mutant.List{Package: "streaming", World: "guarantees", Bugs: guaranteeBugs},
-		mutant.List{Package: "streaming", World: "machines", Bugs: machineBugs},
+		mutant.List{Package: "streaming", World: "streaming", Bugs: machineBugs},
 		mutant.List{Package: "streaming", World: "tiering", Bugs: tieringBugs},
 		mutant.List{Package: "streaming", World: "orphans", Bugs: orphanBugs},
 		mutant.List{Package: "coordination", World: "coordination", Bugs: coordinationBugs})

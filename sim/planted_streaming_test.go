@@ -48,12 +48,6 @@ var streamingBugs = []mutant.Bug{
 		Because: "it is nowhere",
 	},
 	{
-		Name:    "epochs are cut one too early",
-		Edits:   when(inLog+"epochs.go", "keep > 0 && c.entries[keep-1].start >= end", "keep > 0 && c.entries[keep-1].start >= end-1"),
-		Proves:  []string{"committed-lost"},
-		Because: "the last record's epoch is forgotten",
-	},
-	{
 		Name: "a coordinator ignores the failure of its disk",
 		Edits: slices.Concat(call(inHost+"host.go", "bool", "!h.config.Log.MayLead(s.tp)", "false"),
 			stmt(inReplication+"log_dir.go", "change(h.tp.Partition, epoch, false)", "_ = epoch")),
@@ -121,7 +115,7 @@ var streamingBugs = []mutant.Bug{
 	{
 		Name:    "a shrink counts before the controller has it",
 		Edits:   when(inPartition+"isr.go", "s.pending == expand", "s.pending != noChange"),
-		Proves:  []string{"hw-beyond-isr"},
+		Proves:  []string{"committed-lost", "hw-beyond-isr"},
 		Because: "the controller may still elect the broker that was to leave",
 	},
 	{

@@ -11,21 +11,17 @@ import (
 
 // seeds is how many seeds of each world the tests run.
 var seeds = map[string]struct{ usual, long int }{
-	"streaming":    {usual: 8, long: 120},
-	"machines":     {usual: 4, long: 60},
-	"disks":        {usual: 4, long: 30},
+	"streaming":    {usual: 16, long: 210},
 	"guarantees":   {usual: 16, long: 120},
-	"tiering":      {usual: 4, long: 30},
-	"standby":      {usual: 4, long: 20},
+	"tiering":      {usual: 4, long: 100},
+	"standby":      {usual: 4, long: 100},
 	"orphans":      {usual: 8, long: 60},
 	"coordination": {usual: 30, long: 500},
 }
 
 // does is the work that a run must do, on average.
 var does = map[string]map[string]int{
-	"streaming":    {"records committed": 100, "acknowledged batches": 50},
-	"machines":     {"records committed": 100, "acknowledged batches": 50},
-	"disks":        {"records committed": 100, "logs moved": 2, "moments on a full disk": 5},
+	"streaming":    {"records committed": 100, "acknowledged batches": 50, "logs moved": 2, "moments on a full disk": 5},
 	"guarantees":   {"records committed": 100, "mishaps": 1},
 	"tiering":      {"records committed": 100, "local starts moved": 3, "remote reads": 2},
 	"standby":      {"records copied": 50, "acknowledged batches": 50},

@@ -8,25 +8,6 @@ import (
 	"understudy/sim/engine"
 )
 
-// Disks is World with two small log directories on each broker. Replicas move between them, and another program
-// fills them. Half of its runs have witnesses, so that full brokers hand over their leaderships.
-var Disks = engine.World{
-	Name: "disks",
-	Draw: func(seed uint64, scale float64) []engine.Action {
-		c, schedule := draw(seed, scale)
-		return append(schedule, c.drawDisks(rand.New(rand.NewPCG(seed, 0xd15c5)))...)
-	},
-	Live: func(r *engine.Run) {
-		w := newWorld(r)
-		w.config.dirs, w.config.smallDisks = 2, true
-		if r.Seed%2 == 0 {
-			w.config.silenceTimeout = time.Duration(120+r.Seed%3*60) * time.Millisecond
-		}
-		w.live()
-	},
-	EarlyEnds: earlyEnds,
-}
-
 const (
 	actRelocate = "relocate"
 	actFill     = "fill"
@@ -35,7 +16,9 @@ const (
 	reserveBytes = volumeBytes / 10
 )
 
+// drawDisks gives each broker two small log directories. Replicas move between them, and another program fills them.
 func (c *config) drawDisks(rng *rand.Rand) (all []engine.Action) {
+	c.dirs, c.smallDisks = 2, true
 	every := func(kind string, longest time.Duration) {
 		for at := time.Second; at < c.duration; at += engine.Between(rng, 0, longest) {
 			all = append(all, engine.Action{

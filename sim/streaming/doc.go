@@ -41,7 +41,7 @@
 // after messages on the next connection. A request without an answer is sent again on a new
 // connection, so a broker can execute it twice, and late. The ensemble does not, because a session
 // moves with its connection. Links are cut for a while, in one direction or both; in a quarter of the
-// runs, by firewalls that refuse connections. In Machines a port can be closed, too. Messages are not
+// runs, by firewalls that refuse connections. With witnesses a port can be closed, too. Messages are not
 // forged or altered. In a third of the runs, many of the ensemble's responses are lost after it has
 // executed a write, and the registry repeats the write.
 //
@@ -77,7 +77,7 @@
 //     for it, and exits soon. Data that was not synced may be gone.
 //   - Writes fail for a while, some after a part of their bytes, and no reserve helps. The broker
 //     gives up the log directory and exits. No data is lost.
-//   - In the world Disks, another program fills a volume, or one of each broker. The broker must not
+//   - In some runs, another program fills a volume, or one of each broker. The broker must not
 //     give the directory up. Logs move between the directories, and brokers are killed during that.
 //     At the end, one broker stays full until producers have continued. In Tiering, all stay full until
 //     their segments are in the store.

@@ -14,22 +14,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
-	"understudy/sim/engine"
 )
-
-// Machines is World with witnesses, whose timeout is so short that the usual faults cause many false alarms.
-// When the cluster has recovered from those, one broker falls silent, and stays so until the others have
-// continued without it.
-var Machines = engine.World{
-	Name: "machines",
-	Draw: World.Draw,
-	Live: func(r *engine.Run) {
-		w := newWorld(r)
-		w.config.silenceTimeout = time.Duration(60+r.Seed%5*60) * time.Millisecond
-		w.live()
-	},
-	EarlyEnds: earlyEnds,
-}
 
 // outageBound is generous: a broker that has just deposed several controllers pauses before the next one. Guarantees
 // has the real bounds.

@@ -539,8 +539,12 @@ func (m *member) poll() {
 		stale := err != nil
 		for _, tp := range byLeader[target] {
 			answer, any := got[tp]
+			trimmed := cluster.Offset(w.check.live[tp].trimmed)
 			switch {
 			case !any:
+			case errors.Is(answer.err, kerr.OffsetOutOfRange) && wants[tp].position < trimmed: // as with auto.offset.reset=earliest
+				m.positions[tp] = trimmed
+				w.check.groups.consumed[tp] = max(w.check.groups.consumed[tp], trimmed)
 			case errors.Is(answer.err, kerr.OffsetOutOfRange) && wants[tp].epoch < w.check.live[tp].state().LeaderEpoch:
 				stale = true // that leader has been replaced; clients know by the epoch committed with the offset (KIP-320)
 			case errors.Is(answer.err, kerr.OffsetOutOfRange):

@@ -108,9 +108,6 @@ func drawSites(seed uint64, scale float64) (c sitesConfig, all []engine.Action) 
 		site.brokers, site.partitions, site.transactionalPartitions, site.segmentBytes = 3, 2, 2, 2000+site.segmentBytes%1000
 		kind := rng.IntN(4)
 		site.presence, site.rejects, site.compactsTransactions = kind > 0, kind == 1, c.deleteRetention > 0
-		if rng.IntN(5) == 0 {
-			site.silenceTimeout = 300 * time.Millisecond
-		}
 	}
 	if c.deleteRetention == shortRetention { // within a cluster, too, a replica that is away for so long misses deletions
 		c.ofStandby.compactsTransactions = false
@@ -120,6 +117,10 @@ func drawSites(seed uint64, scale float64) (c sitesConfig, all []engine.Action) 
 		c.ofSource.brokers, c.ofSource.factor, c.ofSource.minISR = 1, 1, 1
 	}
 	for i, site := range []*config{&c.ofSource, &c.ofStandby} {
+		for _, a := range site.drawFeatures(rand.New(rand.NewPCG(seed, 0xfea7+uint64(i)))) {
+			a.Kind = []string{atSource, atStandby}[i] + a.Kind
+			all = append(all, a)
+		}
 		for at := time.Second; at < duration; at += between(site.faultEvery/4, site.faultEvery*2) {
 			if a, drawn := site.drawFault(rng, between); drawn {
 				a.At, a.Kind = at, []string{atSource, atStandby}[i]+a.Kind
@@ -130,6 +131,10 @@ func drawSites(seed uint64, scale float64) (c sitesConfig, all []engine.Action) 
 	for at := between(2*time.Second, duration+2*time.Second); at < duration; at += between(0, 1500*time.Millisecond) {
 		longest := []time.Duration{100 * time.Millisecond, time.Second, 3 * time.Second}[rng.IntN(3)]
 		all = append(all, engine.Action{At: at, Kind: "command", Other: rng.IntN(6), For: between(0, longest), Flag: rng.IntN(2) == 0})
+	}
+	if c.deleteRetention == 0 && rng.IntN(2) == 0 { // the standby also reads from the source's store
+		c.ofSource.drawTier(rng)
+		c.ofSource.tier.totalMs, c.ofSource.tier.totalBytes = -1, -1
 	}
 	return c, append(all, siteFaults.Regular(seed, 2*time.Second, duration)...)
 }
@@ -188,6 +193,10 @@ func (s *sites) live() {
 	s.source.createTopic(txn.Topic, s.ofSource.statePartitions)
 	s.source.createTopic(transactional, s.ofSource.transactionalPartitions)
 	s.source.createTopic(topic, s.ofSource.partitions)
+	if s.ofSource.tier.Enabled {
+		s.source.bucket.SetHook(s.source.callStore)
+		s.source.createTopic(cluster.RemoteMetadataTopic, s.ofSource.tier.MetadataPartitions)
+	}
 	s.startClients()
 	s.start(s.follow)
 	s.loops.Go(s.watchStatus)
@@ -207,10 +216,11 @@ func (s *sites) live() {
 }
 
 func (s *sites) perform(a engine.Action) {
+	ofOne := slices.Concat(faults, usage)
 	if kind, found := strings.CutPrefix(a.Kind, atSource); found {
-		faults.Find(kind)(s.source, a)
+		ofOne.Find(kind)(s.source, a)
 	} else if kind, found := strings.CutPrefix(a.Kind, atStandby); found {
-		faults.Find(kind)(s.standby, a)
+		ofOne.Find(kind)(s.standby, a)
 	} else {
 		siteFaults.Find(a.Kind)(s, a)
 	}
@@ -250,7 +260,7 @@ func (s *sites) mayChangeSource() bool {
 // election, or a topic without an id that was created again.
 func (s *sites) loseTail(tp cluster.TopicPartition, rng *rand.Rand) {
 	old := s.current(tp)
-	if old == nil || len(old.records) == 0 {
+	if old == nil || len(old.records) == 0 || s.ofSource.tier.Enabled { // a store would keep the tail
 		return
 	}
 	end := max(len(old.records)-1-rng.IntN(1+rng.IntN(40)), 0)

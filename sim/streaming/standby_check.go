@@ -334,7 +334,7 @@ func (s *sites) unsettled() string {
 func (s *sites) final() {
 	outcomes := map[string][]fate{}
 	for _, theirs := range s.source.check.parts {
-		if theirs.deleting {
+		if theirs.deleting || theirs.tp.Topic == cluster.RemoteMetadataTopic { // it is not copied
 			continue
 		}
 		h, tp := s.current(theirs.tp), theirs.tp
@@ -403,7 +403,7 @@ func (s *sites) checkStatus(status *plan.Status) {
 		if at := slices.IndexFunc(status.Topics, func(t plan.TopicStatus) bool { return t.Name == p.tp.Topic }); at >= 0 {
 			timeMs = status.Topics[at].CompleteMs
 		}
-		if p.deleting {
+		if p.deleting || p.tp.Topic == cluster.RemoteMetadataTopic {
 			continue
 		}
 		if end := s.endBefore(p.tp, timeMs); end > s.current(p.tp).copied {

@@ -15,8 +15,8 @@ import (
 	"understudy/sim/engine"
 )
 
-// Tiering is World with tiered storage for the clients' topics, a faulty store, and retention. It has no groups, clones
-// or compaction. Half of its runs have witnesses, and some have the disks of Disks.
+// Tiering is World with tiered storage for the clients' topics, a faulty store, and retention. It has no clones
+// or compaction.
 var Tiering = engine.World{
 	Name: "tiering",
 	Draw: func(seed uint64, scale float64) []engine.Action {
@@ -53,23 +53,12 @@ func (c *config) tiers(name string) bool {
 func drawTiering(seed uint64, scale float64) (config, []engine.Action) {
 	c, all := draw(seed, scale)
 	rng := rand.New(rand.NewPCG(seed, 0x71e2))
-	all = slices.DeleteFunc(all, func(a engine.Action) bool { return a.Kind == actMember || a.Kind == actConsumer || a.Kind == "clone" })
+	all = slices.DeleteFunc(all, func(a engine.Action) bool { return a.Kind == "clone" })
 	if c.transactors == 0 { // a second chance
 		all = append(all, c.drawTransactions(rng)...)
 	}
-	c.members, c.consumers, c.compacts, c.compactsTransactions = 0, 0, false, false
-	c.segmentBytes, c.silenceTimeout = 600+c.segmentBytes%2000, time.Duration(rng.IntN(2))*200*time.Millisecond
-	if rng.IntN(6) == 0 {
-		c.dirs, c.smallDisks, all = 2, true, append(all, c.drawDisks(rng)...)
-	}
-	limit := func(low, high int64) int64 { return []int64{-1, low + rng.Int64N(high-low)}[rng.IntN(2)] }
-	c.tier = tierConfig{
-		Config: tiering.Config{
-			Enabled: true, Interval: engine.Between(rng, 30*time.Millisecond, 300*time.Millisecond), FetchWait: 200 * time.Millisecond,
-			Memory: 256 << 10 << rng.IntN(4), MetadataPartitions: 1 + rng.IntN(2),
-		},
-		localMs: 100 + rng.Int64N(1500), localBytes: limit(0, 3000), totalMs: limit(4000, 12000), totalBytes: limit(3000, 15000),
-	}
+	c.compacts, c.compactsTransactions, c.segmentBytes = false, false, 600+c.segmentBytes%2000
+	c.drawTier(rng)
 	for _, kind := range []string{actStore, actRewind, actSearch} {
 		for at := time.Second; at < c.duration; at += engine.Between(rng, 0, 3*time.Second) {
 			all = append(all, engine.Action{
@@ -78,6 +67,17 @@ func drawTiering(seed uint64, scale float64) (config, []engine.Action) {
 		}
 	}
 	return c, all
+}
+
+func (c *config) drawTier(rng *rand.Rand) {
+	limit := func(low, high int64) int64 { return []int64{-1, low + rng.Int64N(high-low)}[rng.IntN(2)] }
+	c.tier = tierConfig{
+		Config: tiering.Config{
+			Enabled: true, Interval: engine.Between(rng, 30*time.Millisecond, 300*time.Millisecond), FetchWait: 200 * time.Millisecond,
+			Memory: 256 << 10 << rng.IntN(4), MetadataPartitions: 1 + rng.IntN(2),
+		},
+		localMs: 100 + rng.Int64N(1500), localBytes: limit(0, 3000), totalMs: limit(4000, 12000), totalBytes: limit(3000, 15000),
+	}
 }
 
 // bucket is the object store of all brokers.

@@ -60,7 +60,7 @@ type config struct {
 	faultEvery                  time.Duration
 	lagTime                     time.Duration
 	sessionTimeout              time.Duration
-	silenceTimeout              time.Duration // 0: there are no witnesses; see Machines
+	silenceTimeout              time.Duration // 0: there are no witnesses
 	power                       bool          // power losses instead of kills, sometimes
 	cuts, pauses, kills, expiry bool
 	breakOneIn                  int // connections break once in so many messages
@@ -78,7 +78,7 @@ type config struct {
 	deposes                     bool          // leaders are killed one after another
 	topics                      bool          // one is created, grows, and is deleted, repeatedly
 	dirs                        int           // log directories of a broker, each on a disk of its own
-	smallDisks                  bool          // see Disks
+	smallDisks                  bool          // see drawDisks
 	trims                       bool          // records are deleted, up to anywhere in a batch
 	reconfigures                bool          // the topics' configuration changes, and cannot always be read
 	compacts                    bool          // the producers' topics have cleanup.policy=compact
@@ -152,8 +152,21 @@ func draw(seed uint64, scale float64) (config, []engine.Action) {
 	schedule = append(schedule, c.drawDepositions(from(0xde905e))...)
 	schedule = append(schedule, c.drawTransactions(from(0x7a45))...)
 	schedule = append(schedule, c.drawConsumers(from(0x848))...)
+	schedule = append(schedule, c.drawFeatures(from(0xfea7))...)
 	schedule = append(schedule, faults.Regular(seed, 0, c.duration)...)
 	return c, append(schedule, usage.Regular(seed, time.Second, c.duration)...)
+}
+
+// drawFeatures decides what a cluster of any world can have. Most have witnesses, as the product has by default. Their
+// timeout is so short that the usual faults cause many false alarms.
+func (c *config) drawFeatures(rng *rand.Rand) []engine.Action {
+	if rng.IntN(8) > 0 {
+		c.silenceTimeout = time.Duration(1+rng.IntN(5)) * 60 * time.Millisecond
+	}
+	if rng.IntN(3) > 0 {
+		return nil
+	}
+	return c.drawDisks(rng)
 }
 
 // drawParts decides how many parts internal topics and the controller's announcements have.
