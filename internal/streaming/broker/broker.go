@@ -68,6 +68,7 @@ type Broker struct {
 	addresses   *serviceaddress.Keeper // nil without a service address
 
 	zk           *zkmode.Broker
+	clock        zkmode.Clock
 	configs      *registry.Changes
 	tokenChanges *registry.Changes
 	dynamic      *zkmode.DynamicConfig
@@ -246,6 +247,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	b.background.Loop(b.checkAdvertised)
 	b.background.Loop(b.forgetServiceAddress)
 	b.background.Go(b.followStatesWhileUntold)
+	b.background.Go(func(ctx context.Context) { b.clock.Run(ctx, b.zk) })
 	b.background.Go(b.newOrphans().Run)
 	b.startBalancing()
 	return nil
@@ -286,6 +288,7 @@ func (b *Broker) openLogs(tiered func(topic string) bool) error {
 		Compact:             b.config.LogCleaner,
 		Tiered:              tiered,
 		OnDirFailure:        b.logDirFailed,
+		ClockTrusted:        b.clock.Trusted,
 		OnRoom:              b.logDirHasRoom,
 		Logger:              b.logger,
 	})
@@ -362,7 +365,9 @@ func (b *Broker) startTokens(ctx context.Context) error {
 		return err
 	}
 	b.background.Loop(b.tokenChanges.Run)
-	b.background.Loop(func(ctx context.Context) { b.tokens.Expire(ctx, b.controller.Active) })
+	b.background.Loop(func(ctx context.Context) {
+		b.tokens.Expire(ctx, func() bool { return b.controller.Active() && b.clock.Trusted(b.runner.Now()) })
+	})
 	return b.tokens.LoadAll(ctx)
 }
 
@@ -389,7 +394,7 @@ func (b *Broker) startHandlers() {
 		Witness: b.witness, Network: b.outside.Network, Ping: b.outside.Ping, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
 		Verifier: b.verifier, NewProducerID: b.newProducerID, Authenticator: b.authenticator, Authorizer: b.config.Authorizer,
 		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode, TierStatus: b.tier.Status, TierTask: b.tier.Perform,
-		WayBack: b.wayBack, Standby: b.standby, Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
+		ClockOffset: b.clock.Offset, WayBack: b.wayBack, Standby: b.standby, Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
 	})
 }
 

@@ -15,4 +15,6 @@ type DiskSpace struct {
 	// SecondsLeft is how long the room lasts at the rate of the last hour. It is nil if the free space does not
 	// shrink, or if the broker has not watched it for long enough.
 	SecondsLeft *int64 `json:"seconds_left,omitempty"`
+	// ClockAheadSeconds is not 0 while the broker deletes nothing by age, because its clock is so far from the cluster's.
+	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
 }

@@ -162,7 +162,7 @@ func (k *keeper) tick() {
 	if due("producers", periods.ProducerExpirationCheck) {
 		for l := range k.logs {
 			l.writer.Lock()
-			l.producers.table.Expire(now.UnixMilli(), k.m.expirationMs.Load())
+			l.producers.table.Expire(k.m.ExpiryMs(now), k.m.expirationMs.Load())
 			l.writer.Unlock()
 		}
 	}
@@ -205,7 +205,7 @@ func (m *Manager) RunRetention() {
 }
 
 func (k *keeper) runRetention() {
-	nowMs := k.m.nowMs()
+	nowMs := k.m.expiryMs()
 	for l := range k.logs {
 		writes := k.dir.Background.Begin()
 		err := cmp.Or(l.deleteOld(nowMs), l.deleteDoubtfulCopies(nowMs))

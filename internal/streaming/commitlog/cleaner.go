@@ -166,7 +166,7 @@ func (c *cleaner) due(logs iter.Seq[*Log]) []*cleaning {
 			continue
 		}
 		rollForRoom(l)
-		cleaning, err := planCleaning(l, now.UnixMilli())
+		cleaning, err := planCleaning(l, c.m.ExpiryMs(now))
 		switch {
 		case err != nil:
 			c.postpone(l, err)
@@ -367,10 +367,13 @@ func (c *cleaning) rewrite(reading *compaction.Reading) error {
 		return err
 	}
 	config := c.log.location.config.Load()
-	nowMs := c.log.location.nowMs()
+	nowMs := c.log.location.expiryMs()
 	horizonMs := nowMs + min(config.Compaction.DeleteRetentionMs, math.MaxInt64-nowMs)
 	filter := &compaction.Filter{
 		Keys: reading.Keys, End: reading.End, NowMs: nowMs, HorizonMs: horizonMs, LastBatches: last,
+	}
+	if nowMs == distrustedMs {
+		filter.KeepTombstones()
 	}
 	filter.FollowTransactions(aborted)
 	for len(c.segments) > 0 && c.segments[0].Base < reading.End {

@@ -33,8 +33,7 @@ func (c *cleaner) cleanAll(l *Log) error {
 	keyMapBytes := c.config.KeyMapBytes
 	c.mu.Unlock()
 	for { // one round, unless the keys do not fit into memory
-		nowMs := c.m.config.Now().UnixMilli()
-		cleaning, err := planCleaning(l, nowMs)
+		cleaning, err := planCleaning(l, c.m.expiryMs())
 		if err != nil || cleaning.work.From == cleaning.work.End {
 			return err
 		}

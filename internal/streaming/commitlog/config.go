@@ -56,6 +56,8 @@ type Config struct {
 
 	Logger *slog.Logger     // nil: discard
 	Now    func() time.Time // nil: time.Now; for retention and expiry
+	// ClockTrusted reports whether a result of Now may decide about deletions; nil: always.
+	ClockTrusted func(time.Time) bool
 }
 
 // Periods are the times of a Manager's periodic work. All must be set.

@@ -23,6 +23,8 @@ type location struct {
 	now     func() time.Time
 	metrics *metrics // of all logs
 	some    *someLogs
+	// expiryMs is Manager.ExpiryMs of now.
+	expiryMs func() int64
 	// background asks the manager to look after the log: to write its small files, or to
 	// flush it. It does not block.
 	background func(task)

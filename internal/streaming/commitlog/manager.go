@@ -123,6 +123,19 @@ func setDefaults(config *Config) {
 
 func (m *Manager) nowMs() int64 { return m.config.Now().UnixMilli() }
 
+// distrustedMs is a time at which nothing is old.
+const distrustedMs = 0
+
+// ExpiryMs returns the time for a deletion by age: now or, if the clock may be wrong, one at which nothing is old.
+func (m *Manager) ExpiryMs(now time.Time) int64 {
+	if trusted := m.config.ClockTrusted; trusted != nil && !trusted(now) {
+		return distrustedMs
+	}
+	return now.UnixMilli()
+}
+
+func (m *Manager) expiryMs() int64 { return m.ExpiryMs(m.config.Now()) }
+
 func (m *Manager) open() (err error) {
 	c := &m.config
 	c.FS, err = m.dirs.Open(logdir.Config{
@@ -206,6 +219,7 @@ func (m *Manager) SetProducerExpiration(after time.Duration) {
 func (m *Manager) newLog(d *logdir.Directory, tp cluster.TopicPartition) *Log {
 	at := &location{tp: tp, files: m.files, metrics: &m.metrics, some: &m.some, now: m.config.Now}
 	at.setDir(d)
+	at.expiryMs = m.expiryMs
 	l := newLog(at, m.config.FlushBytes)
 	at.flusher = func() *flusher { return m.keepers[at.dir()].flusher }
 	at.background = func(what task) { at.flusher().enqueue(l, what) }

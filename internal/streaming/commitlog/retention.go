@@ -40,7 +40,7 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 	}
 	if count == len(l.published.segments) {
 		// The active segment is due too: continue in a new one.
-		if _, err := l.writer.roll(l.published.end, nowMs); errors.Is(err, logdir.ErrFull) && count > 1 {
+		if _, err := l.writer.roll(l.published.end, l.location.nowMs()); errors.Is(err, logdir.ErrFull) && count > 1 {
 			count-- // the others make room
 		} else if err != nil {
 			return err
@@ -95,7 +95,7 @@ func RetainedFrom(l *Log) (cluster.Offset, error) {
 	l.writer.Lock()
 	now, truncations := l.published.view(), l.writer.truncations
 	l.writer.Unlock()
-	count, err := now.countOldBelow(l.HighWatermark(), &config, l.location.nowMs(), truncations)
+	count, err := now.countOldBelow(l.HighWatermark(), &config, l.location.expiryMs(), truncations)
 	if count == 0 {
 		return now.logStart, err
 	}

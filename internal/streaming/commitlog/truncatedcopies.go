@@ -182,7 +182,7 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch clust
 		err := l.examiner.retryAfterScan(func() error { return l.saveBeforeTruncation(&t) })
 		if errors.Is(err, logdir.ErrFull) || vfs.IsFull(err) {
 			// Retention cannot delete the segment of uncommitted records, so the room for their copy might never come.
-			if !l.location.dir().IsFull() || !l.pastRetention(t.TimeMs) {
+			if !l.location.dir().IsFull() || !l.pastRetention(l.location.expiryMs()) {
 				return l.block(t, err)
 			}
 		}

@@ -119,7 +119,7 @@ func (l *Log) dropCopiedOnce(below cluster.Offset, epoch cluster.LeaderEpoch) er
 	}
 	config.RetentionMs, config.RetentionBytes = config.LocalRetentionMs, config.LocalRetentionBytes
 	l.writer.Lock()
-	now, truncations, nowMs := l.published.view(), l.writer.truncations, l.location.nowMs()
+	now, truncations, nowMs := l.published.view(), l.writer.truncations, l.location.expiryMs()
 	l.writer.Unlock()
 	old, err := now.countOldBelow(l.HighWatermark(), &config, nowMs, truncations) // without locks: it may read whole segments
 	if old == 0 {
@@ -153,7 +153,7 @@ func (l *Log) dropCopiedOnce(below cluster.Offset, epoch cluster.LeaderEpoch) er
 		err = l.dropFirst(count, l.published.logStart)
 	}
 	if err == nil && old == len(now.segments) && count == old-1 && l.published.end == now.end {
-		_, err = l.writer.roll(now.end, nowMs)
+		_, err = l.writer.roll(now.end, l.location.nowMs())
 	}
 	return err
 }

@@ -571,3 +571,18 @@ func TestSessionsAreExtendedByAPause(t *testing.T) {
 		}
 	})
 }
+
+func TestNoOffsetExpiresByADoubtedClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := testConfig(newMemoryLog())
+		config.ClockTrusted = func(time.Time) bool { return false }
+		c := New(config)
+		defer c.Close()
+		elect(c, 1)
+		code := commit(t, c, "g", classic.JoinResult{Generation: -1}, 7)
+		time.Sleep(8 * 24 * time.Hour)
+		if got := committed(t, c, "g"); code != nil || got != 7 {
+			t.Error(code, got)
+		}
+	})
+}

@@ -443,3 +443,18 @@ func TestLostRepliesAreSurvived(t *testing.T) {
 		must.NoError(t, r.ResignController(ctx, fence))
 	}
 }
+
+func TestBrokersExchangeTheirClocks(t *testing.T) {
+	client, _ := connect(t, ensemble(t))
+	r := New(client, nil)
+	must.NoError(t, r.MarkOurs(t.Context(), 1))
+	for step, want := range [][]int64{nil, {0}, {1}, {2}} {
+		id := cluster.BrokerID(step % 2)
+		ensembleMs, others, err := r.ExchangeClocks(t.Context(), id, int64(step))
+		must.NoError(t, err)
+		stat := client.Do(t.Context(), zkclient.Exists(fmt.Sprint(pathClocks, "/", id), false)).Stat
+		if !slices.Equal(others, want) || ensembleMs != stat.Mtime || stat.EphemeralOwner == 0 {
+			t.Errorf("step %d: %d, %v, %+v", step, ensembleMs, others, stat)
+		}
+	}
+}

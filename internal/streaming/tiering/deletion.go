@@ -169,7 +169,7 @@ func (t *Tier) endDeletion(d *deletion) {
 
 // undoable reports whether the objects of what was deleted at a time must still stay.
 func (t *Tier) undoable(deletedMs int64) bool {
-	return catalog.Retention{NowMs: t.Runner.Now().UnixMilli(), UndoMs: t.config.DeleteDelay.Milliseconds()}.Undoable(deletedMs)
+	return catalog.Retention{NowMs: t.Logs.ExpiryMs(t.Runner.Now()), UndoMs: t.config.DeleteDelay.Milliseconds()}.Undoable(deletedMs)
 }
 
 func (t *Tier) postpone(ctx context.Context, d *deletion, marker archive.Marker) error {

@@ -24,7 +24,7 @@ const usualRetentionCheck = 5 * time.Minute
 // retentionOf returns no limits, and the reason, if a log with remote records has settings that are not meant for them.
 func (t *Tier) retentionOf(log *commitlog.Log) (catalog.Retention, error) {
 	now := t.Runner.Now()
-	r := catalog.Retention{Ms: -1, Bytes: -1, NowMs: now.UnixMilli(), UndoMs: t.config.DeleteDelay.Milliseconds(), LocalBytesFrom: log.SizeFrom}
+	r := catalog.Retention{Ms: -1, Bytes: -1, NowMs: t.Logs.ExpiryMs(now), UndoMs: t.config.DeleteDelay.Milliseconds(), LocalBytesFrom: log.SizeFrom}
 	switch config := log.Config(); {
 	case log.HasRemote() && !config.Tiered && !config.TierChosen:
 		return r, errors.New("the topic has lost its settings: set its retention, and remote.storage.enable to true or false")

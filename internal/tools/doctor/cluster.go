@@ -44,7 +44,7 @@ func Diagnose(s *admin.ClusterState) Findings {
 	}
 	return slices.Concat(
 		checkIsolation(s), CheckEnsemble(s.Members), checkController(s), checkTruncations(s), checkRepairs(s), checkElections(s), CheckGroups(s, s.Readers),
-		CheckUnresponsive(s.Unresponsive), checkSpace(s.Spaces, s.Unresponsive),
+		CheckUnresponsive(s.Unresponsive), checkSpace(s.Spaces, s.Unresponsive), checkClocks(s.Spaces),
 		checkPartitions(s), checkDirectories(s), checkFolders(s), checkAddresses(s), checkOutdated(s), checkBrokers(s), checkTiers(s), checkStandby(s),
 		checkDeletions(s), checkLimits(s), checkTokens(s), CheckConnections(s.Unreachable, s.Unresponsive), CheckServiceAddresses(s.Displaced),
 		CheckLinks(s.Brokers, s.Unresponsive, s.Silences), CheckTransactions(s, open, s.At, transactionNoteAge), checkGaps(s),

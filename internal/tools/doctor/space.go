@@ -41,6 +41,24 @@ func checkSpace(spaces []admin.DirSpace, verdict journal.Verdict) Findings {
 	return found
 }
 
+// checkClocks finds brokers that hold retention back.
+func checkClocks(spaces []admin.DirSpace) (found Findings) {
+	named := map[int32]bool{}
+	for _, s := range spaces {
+		if s.ClockAheadSeconds == 0 || named[s.Broker] {
+			continue
+		}
+		named[s.Broker] = true
+		offset, side := time.Duration(s.ClockAheadSeconds)*time.Second, "ahead of"
+		if offset < 0 {
+			side = "behind"
+		}
+		found.add(Warning, fmt.Sprintf("The clock of broker %d is %s %s the cluster's, so it deletes nothing by age, and its disks can fill.",
+			s.Broker, roughly(offset.Abs().Round(time.Minute)), side), "Correct its clock. If most brokers are named, correct that of the leading coordinator.")
+	}
+	return found
+}
+
 // checkRepairs finds replicas whose missing or damaged segments wait for room.
 func checkRepairs(s *admin.ClusterState) (found Findings) {
 	for _, f := range s.Folders {

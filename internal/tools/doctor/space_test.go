@@ -123,3 +123,12 @@ func TestDamageNamesTheWayPastAHole(t *testing.T) {
 		t.Errorf("%+v", found)
 	}
 }
+
+func TestAWrongClockIsNamedOnce(t *testing.T) {
+	wrong := admin.DirSpace{Broker: 2}
+	wrong.ClockAheadSeconds = -30 * secondsPerDay
+	found := checkClocks([]admin.DirSpace{{Broker: 1}, wrong, wrong})
+	if len(found) != 1 || !strings.Contains(found[0].Problem, "broker 2 is 30 days behind") {
+		t.Error(found)
+	}
+}

@@ -123,6 +123,7 @@ func (h *partitionHandlers) describeLogDir(dir string, topics []kmsg.DescribeLog
 		if space.Volume = volume.id; volume.corrected && !space.Full {
 			space.RoomBytes = max(volume.usableBytes-space.ReserveBytes, 0)
 		}
+		space.ClockAheadSeconds = int64(h.clockAhead(h.runner.Now()).Seconds())
 		data, _ := json.Marshal(space) // numbers and strings cannot fail
 		answer.UnknownTags.Set(cluster.DiskSpaceTag, data)
 	}

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"log/slog"
+	"time"
 
 	"understudy/internal/process/config"
 	"understudy/internal/process/faults"
@@ -41,11 +42,13 @@ type Parts struct {
 	DirFailed  func(dir string) bool
 	Replicas   *replication.Manager
 	TierStatus func(*commitlog.Log) *cluster.TierStatus
-	TierTask   func(cluster.TierTask) cluster.TierResult
-	Fetches    *replication.FetchSessions
-	Controller *controller.Controller
-	Witness    *witness.Witness
-	Network    peers.Network
+	// ClockOffset is zkmode.Clock.Offset.
+	ClockOffset func(time.Time) time.Duration
+	TierTask    func(cluster.TierTask) cluster.TierResult
+	Fetches     *replication.FetchSessions
+	Controller  *controller.Controller
+	Witness     *witness.Witness
+	Network     peers.Network
 	// Controls reports whether this broker is the controller, and not cut off. One that is would keep a client waiting
 	// for the ensemble.
 	Controls func() bool
@@ -102,6 +105,7 @@ type (
 		logs       *commitlog.Manager
 		replicas   *replication.Manager
 		dirFailed  func(dir string) bool
+		clockAhead func(time.Time) time.Duration
 		tierStatus func(*commitlog.Log) *cluster.TierStatus
 		fetches    *replication.FetchSessions
 		verifier   *leaders.Verifier
@@ -197,6 +201,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		faults: p.Faults,
 		partitions: &partitionHandlers{
 			node: n, logs: p.Logs, replicas: p.Replicas, dirFailed: p.DirFailed, tierStatus: p.TierStatus, verifier: p.Verifier, fetches: p.Fetches,
+			clockAhead: p.ClockOffset,
 		},
 		groups:  &groupHandlers{node: n, groups: p.Groups, logs: p.Logs},
 		sasl:    &saslHandlers{node: n, authenticator: p.Authenticator},

@@ -122,7 +122,7 @@ func (s *shard[M]) sweep() {
 	slices.Sort(ids)
 	for _, id := range ids {
 		_ = s.do(id, false, func(m M, found bool, now time.Time, out *statemachine.Effects) { // a closed shard needs no sweep
-			if found {
+			if trusted := s.host.config.ClockTrusted; found && (trusted == nil || trusted(now)) {
 				s.host.config.Sweep(m, now, out)
 			}
 		})

@@ -1,0 +1,46 @@
+package commitlog
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"understudy/internal/checks/must"
+	"understudy/internal/platform/vfs"
+)
+
+const (
+	dayMs    = 24 * hourMs
+	someTime = 1000 * dayMs
+)
+
+// closeSegment makes all records committed and cleanable.
+func closeSegment(t *testing.T, l *Log) {
+	t.Helper()
+	l.SetHighWatermark(l.EndOffset())
+	must.NoError(t, l.closeActiveSegment())
+	must.NoError(t, l.Flush())
+}
+
+func TestADoubtedClockDeletesNothingByAge(t *testing.T) {
+	now, trusted := newClock(someTime), true
+	m := steppedCleaner(t, vfs.NewMem(), now)
+	m.config.ClockTrusted = func(time.Time) bool { return trusted }
+	config := DefaultLogConfig()
+	config.Compact = true
+	l := openLog(t, m, config)
+	keyed(t, l, someTime, "deleted", "")
+	must.NoError(t, m.CompactNow(t.Context(), l))
+	mustAppend(t, l, batchOf(t, idempotent(7, 0, 0), someTime, "v"))
+	closeSegment(t, l)
+	m.Background()
+	for _, want := range [][]string{{"0=", "1=v"}, nil} {
+		trusted = want == nil
+		now.Add(30 * dayMs)
+		must.NoError(t, m.CompactNow(t.Context(), l))
+		m.Background()
+		if got := allValues(t, l); !slices.Equal(got, want) || l.Producers().Knows(7) == trusted {
+			t.Errorf("trusted %t: records %q, producers %v", trusted, got, l.Producers().List())
+		}
+	}
+}
