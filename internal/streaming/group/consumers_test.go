@@ -204,3 +204,31 @@ func TestGroupsMigrateWithTheirMembers(t *testing.T) {
 		}
 	})
 }
+
+func TestOffsetsOfAnEmptyGroupAgeFromWhenItsLastMemberLeft(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, moves := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			log := newMemoryLog()
+			c := startConsumers(t, log)
+			elect(c, 1)
+			if code := commit(t, c, "g", classic.JoinResult{Generation: -1}, 7); code != nil {
+				t.Fatal(code)
+			}
+			time.Sleep(6 * day)
+			heartbeat(t, c, "one", 0) // its session expires
+			time.Sleep(3 * day)
+			if moves {
+				c.Close()
+				c = startConsumers(t, log)
+				elect(c, 2)
+			}
+			for _, want := range []int64{7, -1} {
+				time.Sleep(3 * day)
+				if got := committed(t, c, "g"); got != want {
+					t.Errorf("another coordinator %t: offset %d, want %d", moves, got, want)
+				}
+			}
+		})
+	}
+}

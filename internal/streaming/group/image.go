@@ -95,7 +95,7 @@ func (i *image) Replay(batch record.Batch, r *record.Record) error {
 		if key.Kind == records.ConsumerGroupKey && value != nil {
 			g.metadata, g.deleted = nil, nil
 		}
-		return g.consumer.Replay(&key, value)
+		return g.consumer.Replay(&key, value, r.TimestampMs)
 	}
 }
 

@@ -101,8 +101,18 @@ func (g *Group) Expire(now time.Time, out *Effects) {
 	if g.state == Dead {
 		return
 	}
-	subscribed := g.members.subscriptions(g.protocol)
-	g.end(g.offsets.Expired(func(tp TopicPartition) bool { return g.expired(tp, now, subscribed) }), now, out)
+	var emptySince time.Time
+	used := func(string) bool { return false }
+	switch {
+	case g.protocolType == "":
+	case g.state == Empty:
+		emptySince = g.stateSince
+	case g.protocolType == ConsumerProtocolType && g.state == Stable:
+		used = g.members.subscriptions(g.protocol)
+	default:
+		used = func(string) bool { return true }
+	}
+	g.end(g.offsets.Outlived(now, g.settings.OffsetsRetention, emptySince, used), now, out)
 }
 
 // PartitionsDeleted deletes the offsets of deleted partitions, also those that are being written.
@@ -133,29 +143,4 @@ func (g *Group) end(deleted []TopicPartition, now time.Time, out *Effects) {
 	if len(write.Records) > 0 {
 		out.Write(write)
 	}
-}
-
-func (g *Group) expired(tp TopicPartition, now time.Time, subscribed func(topic string) bool) bool {
-	offset, _ := g.offsets.Get(tp)
-	if offset.ExpireMs != records.NoTimestamp {
-		return now.UnixMilli() >= offset.ExpireMs
-	}
-	base := offset.CommitMs
-	switch {
-	case g.protocolType == "":
-	case g.state == Empty:
-		// Here the later time counts. Kafka uses only the time since when the group is empty, so
-		// the next check deletes an offset that a tool has just set in a group that was empty for
-		// long.
-		if !g.stateSince.IsZero() {
-			base = max(base, g.stateSince.UnixMilli())
-		}
-	case g.protocolType == ConsumerProtocolType && g.state == Stable:
-		if subscribed(tp.Topic) {
-			return false
-		}
-	default:
-		return false
-	}
-	return now.UnixMilli()-base >= g.settings.OffsetsRetention.Milliseconds()
 }

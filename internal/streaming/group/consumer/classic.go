@@ -273,10 +273,10 @@ func (g *Group) ClassicHeartbeat(now time.Time, r *classic.HeartbeatRequest) *ke
 }
 
 // Leave handles a LeaveRequest. Tools can remove members of either protocol by it.
-func (g *Group) Leave(_ time.Time, r *classic.LeaveRequest, out *Effects) *kerr.Error {
+func (g *Group) Leave(now time.Time, r *classic.LeaveRequest, out *Effects) *kerr.Error {
 	m, code := g.named(r.MemberID, r.InstanceID)
 	if code == nil {
-		g.fence([]*member{m})
+		g.fence([]*member{m}, now)
 		g.finish(nil, nil, nil, out)
 	}
 	return code

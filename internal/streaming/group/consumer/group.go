@@ -78,6 +78,10 @@ type Group struct {
 	owners  map[partition]*member // who has a partition, or has not confirmed that it gave it up
 	regexes map[string]*regex     // those that members have subscribed to
 
+	// lastLeft is when a member was last removed. That raises the epoch, so for an empty group the log has it as the
+	// timestamp of the group's record.
+	lastLeft time.Time
+
 	offsets *offsets.Table
 	journal journal
 	wake    time.Time
@@ -148,7 +152,7 @@ func (g *Group) Tick(now time.Time, out *Effects) {
 			out.Note("member removed from group", "group", g.ID(), "member", m.id, "client", m.subscription.ClientHost, "reason", reason)
 		}
 	}
-	g.fence(expired)
+	g.fence(expired, now)
 	g.wake = time.Time{}
 	for _, m := range g.members { // any order: the earliest counts
 		g.schedule(m.session)

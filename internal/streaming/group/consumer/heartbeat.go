@@ -47,7 +47,7 @@ type HeartbeatResult struct {
 // caller has to Search for their topics, and to call it again with what was Found.
 func (g *Group) Heartbeat(now time.Time, r *HeartbeatRequest, out *Effects) (unsearched []string) {
 	if r.Epoch < 0 {
-		g.leave(r, out)
+		g.leave(now, r, out)
 		return nil
 	}
 	if unsearched = g.unsearched(now, r); len(unsearched) > 0 {
@@ -220,7 +220,7 @@ func update(field **string, value *string) {
 }
 
 // leave removes a member, or lets a static one go for less than its session timeout.
-func (g *Group) leave(r *HeartbeatRequest, out *Effects) {
+func (g *Group) leave(now time.Time, r *HeartbeatRequest, out *Effects) {
 	m, err := g.members[r.MemberID], error(nil)
 	if r.InstanceID != nil {
 		m, err = g.staticMember(r)
@@ -237,7 +237,7 @@ func (g *Group) leave(r *HeartbeatRequest, out *Effects) {
 		g.own(m)
 		g.journal.note(records.CurrentMemberKey, m.id)
 	} else {
-		g.fence([]*member{m})
+		g.fence([]*member{m}, now)
 	}
 	g.finish(r.Token, HeartbeatResult{MemberID: r.MemberID, Epoch: r.Epoch}, refuseHeartbeat, out)
 }

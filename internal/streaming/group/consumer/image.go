@@ -13,6 +13,7 @@ import (
 // Image is what the log has of a group, while it is read.
 type Image struct {
 	group   *records.ConsumerGroup // nil: the group does not exist, or was deleted
+	groupMs int64                  // the timestamp of that record
 	target  records.TargetEpoch
 	members map[string]*memberImage
 	regexes map[string]*records.Regex
@@ -30,7 +31,7 @@ type memberImage struct {
 }
 
 // Replay takes the next record of the group.
-func (i *Image) Replay(key *records.Key, value []byte) error {
+func (i *Image) Replay(key *records.Key, value []byte, timestampMs int64) error {
 	i.records++
 	if i.live == nil {
 		i.live = map[recordName]bool{}
@@ -41,7 +42,7 @@ func (i *Image) Replay(key *records.Key, value []byte) error {
 	}
 	switch key.Kind {
 	case records.ConsumerGroupKey:
-		i.group = nil
+		i.group, i.groupMs = nil, timestampMs
 		if value != nil {
 			i.group = &records.ConsumerGroup{}
 			return records.Decode(value, i.group)
@@ -156,6 +157,7 @@ func (i *Image) Restore(id string, settings *Settings, table *offsets.Table, cla
 func (i *Image) restore(id string, settings *Settings, table *offsets.Table, now time.Time) *Group {
 	g := New(id, settings, table)
 	g.epoch, g.metadataHash, g.targetEpoch = i.group.Epoch, i.group.MetadataHash, i.target.Epoch
+	g.lastLeft = time.UnixMilli(i.groupMs)
 	ids := slices.SortedFunc(maps.Keys(i.members), func(a, b string) int {
 		return cmp.Or(cmp.Compare(i.members[a].at, i.members[b].at), cmp.Compare(a, b))
 	})

@@ -91,7 +91,7 @@ func (g *Group) drop(m *member) {
 }
 
 // fence removes members. The next heartbeat of another one has their partitions assigned again.
-func (g *Group) fence(members []*member) {
+func (g *Group) fence(members []*member, now time.Time) {
 	if len(members) == 0 {
 		return
 	}
@@ -99,6 +99,7 @@ func (g *Group) fence(members []*member) {
 		g.drop(m)
 		g.forgetRegex(m.regex())
 	}
+	g.lastLeft = now
 	g.bump(g.settings.Topics())
 }
 

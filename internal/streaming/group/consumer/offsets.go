@@ -108,15 +108,11 @@ func (g *Group) Expire(now time.Time, out *Effects) {
 		return
 	}
 	read := g.subscriptions()
-	g.end(g.offsets.Expired(func(tp cluster.TopicPartition) bool { return g.expired(tp, now, read[tp.Topic]) }), out)
-}
-
-func (g *Group) expired(tp cluster.TopicPartition, now time.Time, subscribed bool) bool {
-	offset, _ := g.offsets.Get(tp)
-	if offset.ExpireMs != records.NoTimestamp {
-		return now.UnixMilli() >= offset.ExpireMs
+	var emptySince time.Time
+	if len(g.members) == 0 {
+		emptySince = g.lastLeft
 	}
-	return now.UnixMilli()-offset.CommitMs >= g.settings.OffsetsRetention.Milliseconds() && !subscribed
+	g.end(g.offsets.Outlived(now, g.settings.OffsetsRetention, emptySince, func(topic string) bool { return read[topic] }), out)
 }
 
 // PartitionsDeleted deletes the offsets of deleted partitions, also those that are being written.

@@ -339,7 +339,7 @@ func (w *world) replay() *Group {
 		if key.Kind == records.GroupKey {
 			image.ReplayClassic(record.Value)
 		} else if err == nil {
-			err = image.Replay(&key, record.Value)
+			err = image.Replay(&key, record.Value, 0)
 		}
 		if err != nil {
 			w.fail("replay: %v", err)

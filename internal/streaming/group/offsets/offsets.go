@@ -141,6 +141,20 @@ func (t *Table) Expired(over func(cluster.TopicPartition) bool) (expired []clust
 	return expired
 }
 
+// Outlived is the rule of expiry for groups of both protocols. An offset that no member uses is kept for the retention,
+// from its commit or, if that is later, from when the group became empty. emptySince is zero if it does not count.
+//
+// For an empty classic group Kafka ignores the commit, so its next check can delete an offset that a tool has just set.
+func (t *Table) Outlived(now time.Time, retention time.Duration, emptySince time.Time, used func(topic string) bool) []cluster.TopicPartition {
+	return t.Expired(func(tp cluster.TopicPartition) bool {
+		offset, _ := t.Get(tp)
+		if offset.ExpireMs != records.NoTimestamp {
+			return now.UnixMilli() >= offset.ExpireMs
+		}
+		return now.UnixMilli()-max(offset.CommitMs, emptySince.UnixMilli()) >= retention.Milliseconds() && !used(tp.Topic)
+	})
+}
+
 // Recorded returns the partitions of which the log may have an offset, in order: committed, being
 // written, or in an open transaction.
 func (t *Table) Recorded() []cluster.TopicPartition {
