@@ -44,3 +44,25 @@ func TestADoubtedClockDeletesNothingByAge(t *testing.T) {
 		}
 	}
 }
+
+func TestAStartMakesNoProducerYounger(t *testing.T) {
+	mem, now := vfs.NewMem(), newClock(someTime)
+	for day := range int64(5) {
+		m := steppedCleaner(t, mem, now)
+		l := openLog(t, m, DefaultLogConfig())
+		l.producers.table.Expire(now.Load()+60_000, dayMs)
+		if day > 0 && !l.Producers().Knows(day-1) {
+			t.Errorf("day %d: no time for retries", day)
+		}
+		_, err := l.AppendLeader(batchOf(t, idempotent(day, 0, 0), 5, "an old record"), AppendOptions{LeaderEpoch: 1, NowMs: now.Load()})
+		must.NoError(t, err)
+		m.Background()
+		now.Add(8 * hourMs)
+		m.Background()
+		if known := l.Producers().List(); len(known) != 1 || known[0].ProducerID != day {
+			t.Errorf("day %d: %v", day, known)
+		}
+		must.NoError(t, m.Close(day%2 == 0))
+		now.Add(16 * hourMs)
+	}
+}

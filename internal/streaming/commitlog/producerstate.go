@@ -129,6 +129,7 @@ func (ps *Producers) load(end cluster.Offset) error {
 	if err := ps.checker.retryAfterScan(func() error { return ps.replay(from, end) }); err != nil {
 		return fmt.Errorf("producers of %s: %w", ps.location.tp, err)
 	}
+	ps.table.NoteLoaded()
 	ps.hidden = slices.DeleteFunc(ps.published.damages(), func(d Damage) bool { return d.Next <= from })
 	return nil
 }

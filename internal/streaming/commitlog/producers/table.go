@@ -60,6 +60,7 @@ type producer struct {
 	txnFirst         cluster.Offset // of its open transaction, or NoOffset
 	seenMs           int64          // when this process last saw one of its batches; not on disk
 	loose            bool           // batches after its last one may be lost, so any sequence may follow; see loosen
+	loaded           bool           // seenMs is only when the files were read; see NoteLoaded
 	markerConnection uint64         // Append.Connection of its last marker, or elsewhere; not on disk
 	// window holds the last batches of this epoch, oldest first.
 	window [WindowSize]Batch
@@ -295,6 +296,7 @@ func (t *Table) Update(header record.Batch, marker *record.Marker, nowMs int64) 
 		known.epoch, known.length, known.carried = header.ProducerEpoch(), 0, nil
 	}
 	known.lastTimestamp, known.seenMs, known.loose = header.MaxTimestamp(), nowMs, false
+	known.loaded = false
 	if header.Transactional() {
 		delete(t.verifications, id)
 	}
@@ -392,12 +394,26 @@ func (t *Table) FirstUnstable(highWatermark cluster.Offset) (cluster.Offset, boo
 	return t.transactions[0].first, true
 }
 
-// Expire forgets producers that have not written for the expiration time. Both the timestamps in
-// the log and this process's own clock must show that. So a log with old timestamps, or one that
-// was just loaded, keeps its producers long enough for their retries.
+// retryTimeMs is how long a loaded producer stays for its retries: the default of librdkafka's delivery.timeout.ms.
+// Java's is shorter.
+const retryTimeMs = 300_000
+
+// NoteLoaded says that all producers were read from files. That does not make them younger.
+func (t *Table) NoteLoaded() {
+	for _, p := range t.producers { // any order: each is independent
+		p.loaded = true
+	}
+}
+
+// Expire forgets producers whose last timestamp is older than the expiration time. A producer can send old timestamps,
+// so the append of its last batch must be as old. If that time is unknown, it stays only for its retries.
 func (t *Table) Expire(nowMs, expirationMs int64) {
 	maps.DeleteFunc(t.producers, func(_ int64, p *producer) bool {
-		return p.txnFirst == cluster.NoOffset && nowMs-p.lastTimestamp >= expirationMs && nowMs-p.seenMs >= expirationMs
+		unseenMs := expirationMs
+		if p.loaded {
+			unseenMs = min(retryTimeMs, expirationMs/4)
+		}
+		return p.txnFirst == cluster.NoOffset && nowMs-p.lastTimestamp >= expirationMs && nowMs-p.seenMs >= unseenMs
 	})
 	maps.DeleteFunc(t.verifications, func(_ int64, v *verification) bool { return nowMs-v.seenMs >= expirationMs })
 }
