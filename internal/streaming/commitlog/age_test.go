@@ -2,11 +2,13 @@ package commitlog
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/record"
 )
 
 const (
@@ -64,5 +66,66 @@ func TestAStartMakesNoProducerYounger(t *testing.T) {
 		}
 		must.NoError(t, m.Close(day%2 == 0))
 		now.Add(16 * hourMs)
+	}
+}
+
+func TestRetentionPassesOverAnEmptiedSegment(t *testing.T) {
+	now := newClock(someTime) // all files are newer
+	m := steppedCleaner(t, vfs.NewMem(), now)
+	config := DefaultLogConfig()
+	config.Compact, config.SegmentBytes = true, 100
+	l := openLog(t, m, config)
+	for i, key := range []string{"busy", "old", "busy"} {
+		keyed(t, l, someTime+int64(i)*dayMs, key, key)
+	}
+	must.NoError(t, m.CompactNow(t.Context(), l))
+	now.Add(8*dayMs + 1)
+	m.RunRetention()
+	if got := allValues(t, l); !slices.Equal(got, []string{"2=busy"}) {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestRetentionDoesNotReadAMovedReplica(t *testing.T) {
+	for restarts, allowed := range []int{0, 3} { // the last batch is read after a restart
+		reads, now := 0, newClock(someTime)
+		disk := vfs.WithFaults(vfs.NewMem(), func(op vfs.Operation, path string) error {
+			if op == vfs.OpRead && strings.HasSuffix(path, logSuffix) {
+				reads++
+			}
+			return nil
+		})
+		m := steppedCleaner(t, disk, now)
+		l := openLog(t, m, DefaultLogConfig())
+		for range 100 {
+			copyIn(t, l, batchOf(t, record.DefaultOptions(), 5, strings.Repeat("v", 5000)))
+		}
+		for range restarts {
+			must.NoError(t, m.Close(true))
+			m = steppedCleaner(t, disk, now)
+			l = openLog(t, m, DefaultLogConfig())
+		}
+		reads = 0
+		m.RunRetention()
+		if l.StartOffset() != 100 || reads > allowed {
+			t.Errorf("%d restarts: it starts at %d after %d reads", restarts, l.StartOffset(), reads)
+		}
+	}
+}
+
+func TestHeadersFromBeforeTheStartDoNotShortenRetention(t *testing.T) {
+	for _, stated := range []int64{record.NoTimestamp, 5} {
+		mem, now := vfs.NewMem(), newClock(someTime)
+		m := steppedCleaner(t, mem, now)
+		l := openLog(t, m, DefaultLogConfig())
+		copyIn(t, l, misstated(t, record.None, 5, 5))
+		copyIn(t, l, misstated(t, record.None, stated, 5, someTime))
+		must.NoError(t, m.Close(true))
+		m = steppedCleaner(t, mem, now)
+		l = openLog(t, m, DefaultLogConfig())
+		m.RunRetention()
+		if l.StartOffset() != 0 {
+			t.Errorf("%d in the header: the records are deleted", stated)
+		}
 	}
 }

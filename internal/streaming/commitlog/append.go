@@ -164,6 +164,7 @@ func (l *Log) appendWithOffsets(data []byte, origin Origin) (AppendInfo, error) 
 	if err != nil {
 		return AppendInfo{}, fmt.Errorf("commitlog: append to %s as follower: %w", l.location.tp, err)
 	}
+	understated := understates(data[:valid], l.location.nowMs())
 	if valid > 0 && record.Batch(data).BaseOffset() < l.EndOffset() {
 		l.maintenance.Lock() // the log may have to be restarted
 		defer l.maintenance.Unlock()
@@ -213,6 +214,9 @@ func (l *Log) appendWithOffsets(data []byte, origin Origin) (AppendInfo, error) 
 		part, last := withinOneSegment(data)
 		if err := l.writer.write(part, last, maxTimestamp, l.location.config.Load(), l.location.nowMs()); err != nil {
 			return AppendInfo{}, err
+		}
+		if understated {
+			l.published.active().understated.Store(true)
 		}
 		data = data[len(part):]
 	}

@@ -30,6 +30,63 @@ func hidesTimestamps(header record.Batch) bool {
 	return header.MaxTimestamp() < header.BaseTimestamp() && header.TimestampType() == record.CreateTime && !header.HasDeleteHorizon()
 }
 
+// recentMs is the age of a header up to which no record of its batch can be much newer.
+const recentMs = 3_600_000
+
+// mayUnderstate reports whether a header can have the first record's timestamp in place of the largest.
+func mayUnderstate(header record.Batch) bool {
+	return header.Count() > 1 && header.MaxTimestamp() == header.BaseTimestamp() && header.TimestampType() == record.CreateTime
+}
+
+// understates reports whether any of some checked batches has a header that would let retention delete it early. A follower
+// that keeps up decompresses nothing for that.
+func understates(batches []byte, nowMs int64) bool {
+	for batch := range record.All(batches) {
+		doubtful := mayUnderstate(batch) && batch.MaxTimestamp() < nowMs-recentMs
+		if hidesTimestamps(batch) || (doubtful && largestOf(batch) > batch.MaxTimestamp()) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasUnderstated reports whether the segment is known to have such a batch. Of the batches from before the start, those
+// after the last index entry represent all: they were written last.
+func (s *segment) hasUnderstated(limit int64) (bool, error) {
+	if !s.inherited || s.understated.Load() {
+		return s.understated.Load(), nil
+	}
+	tail, err := s.lookupPosition(limit - 1)
+	if err != nil {
+		return false, err
+	}
+	found := false
+	err = walk(s, tail.position, limit, func(header record.Batch, position, size int64, file io.ReaderAt) error {
+		found = found || hidesTimestamps(header)
+		if found || !mayUnderstate(header) {
+			return nil
+		}
+		batch := make(record.Batch, size)
+		if n, err := file.ReadAt(batch, position); n < len(batch) {
+			return fmt.Errorf("read %s: %w", s.log.path(), err)
+		}
+		found = batch.Check() == nil && largestOf(batch) > batch.MaxTimestamp()
+		return nil
+	})
+	return found, err
+}
+
+// largestOf returns the largest timestamp among the readable records of a batch.
+func largestOf(batch record.Batch) int64 {
+	largest := int64(record.NoTimestamp)
+	for r, err := range batch.Records(DecompressedMax) {
+		if err == nil {
+			largest = max(largest, r.TimestampMs)
+		}
+	}
+	return largest
+}
+
 // mayHide reports whether a segment from before the start can have records from a time on, although
 // its headers say otherwise.
 func (s *segment) mayHide(timestampMs int64) (bool, error) {
@@ -70,11 +127,7 @@ func (s *segment) largestOfRecords(limit int64, truncations uint64) (int64, erro
 			return fmt.Errorf("read %s: %w", s.log.path(), err)
 		}
 		if batch.Check() == nil {
-			for r, err := range batch.Records(DecompressedMax) {
-				if err == nil {
-					read.largest = max(read.largest, r.TimestampMs)
-				}
-			}
+			read.largest = max(read.largest, largestOf(batch))
 		}
 		return nil
 	})

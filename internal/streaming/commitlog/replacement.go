@@ -40,7 +40,6 @@ type ClosedSegment struct {
 	Base, Next         cluster.Offset // Next is the base of the segment after it
 	Size               int64
 	LargestTimestampMs int64 // NoTimestamp if no batch has one
-	ModifiedMs         int64 // when the file was last written
 
 	log     *Log
 	segment *segment
@@ -73,12 +72,8 @@ func stableSegments(l *Log) (segments []ClosedSegment, err error) {
 		if err != nil {
 			return nil, l.location.readError(err)
 		}
-		written, err := s.writtenMs()
-		if err != nil {
-			return nil, l.location.storageError(err)
-		}
 		segments = append(segments, ClosedSegment{
-			Base: s.base, Next: now.endOf(i), Size: now.limit(i), LargestTimestampMs: timestamp, ModifiedMs: written,
+			Base: s.base, Next: now.endOf(i), Size: now.limit(i), LargestTimestampMs: timestamp,
 			log: l, segment: s,
 		})
 	}
@@ -255,6 +250,9 @@ func (r *Replacement) Append(batch record.Batch) error {
 		return r.log.location.storageError(err)
 	}
 	r.segment.size.Add(int64(len(batch)))
+	if understates(batch, r.log.location.nowMs()) {
+		r.segment.understated.Store(true)
+	}
 	r.gaps = r.gaps || batch.BaseOffset() > r.end || batch.Count() == 0
 	r.end = batch.NextOffset()
 	return r.noteTransaction(batch)

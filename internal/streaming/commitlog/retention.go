@@ -134,6 +134,9 @@ func (v view) countOldBelow(highWatermark cluster.Offset, config *LogConfig, now
 			old = true
 		}
 		if !old && config.Delete && config.RetentionMs >= 0 {
+			if size == 0 { // it has no age, and goes with the next old one
+				continue
+			}
 			var err error
 			if old, err = s.expired(config, nowMs, size, truncations); err != nil {
 				return 0, err
@@ -143,7 +146,7 @@ func (v view) countOldBelow(highWatermark cluster.Offset, config *LogConfig, now
 			break
 		}
 		excess -= size
-		count++
+		count = i + 1
 	}
 	return count, nil
 }
@@ -158,7 +161,7 @@ func (s *segment) expired(config *LogConfig, nowMs, size int64, truncations uint
 }
 
 // olderThan reports whether the segment's largest timestamp is before a time, or without timestamps,
-// the last write of its file. If the file is newer, the headers of the batches are not believed.
+// the last write of its file. It reads records only if the headers of batches are known to be wrong.
 func (s *segment) olderThan(timeMs, size int64, truncations uint64) (bool, error) {
 	stated, err := s.largestTimestamp()
 	if err != nil || stated >= max(timeMs, 0) {
@@ -167,6 +170,9 @@ func (s *segment) olderThan(timeMs, size int64, truncations uint64) (bool, error
 	written, err := s.writtenMs()
 	if err != nil || written < timeMs || stated < 0 {
 		return written < timeMs, err
+	}
+	if wrong, err := s.hasUnderstated(size); !wrong || err != nil {
+		return err == nil, err
 	}
 	largest, err := s.largestOfRecords(size, truncations)
 	return largest < timeMs, err

@@ -38,6 +38,7 @@ type segment struct {
 	timesChecked atomic.Bool
 	endChecked   atomic.Bool                 // see checkEnd
 	inherited    bool                        // it had batches at the start
+	understated  atomic.Bool                 // this process has stored a batch that understates
 	recordTimes  atomic.Pointer[recordTimes] // see largestOfRecords
 
 	// For the writer, under the log's writer lock.
@@ -76,6 +77,7 @@ func (s *segment) renamed(at *location) *segment {
 	fresh := newSegment(at, s.base)
 	fresh.size.Store(s.size.Load())
 	fresh.integrity.startOwn()
+	fresh.understated.Store(s.understated.Load())
 	fresh.timesChecked.Store(true)
 	fresh.endChecked.Store(true)
 	fresh.sinceEntry, fresh.firstTimestamp, fresh.hasFirst = s.sinceEntry, s.firstTimestamp, s.hasFirst
@@ -91,6 +93,7 @@ func (s *segment) moved(at *location) *segment {
 	fresh.size.Store(s.size.Load())
 	fresh.hasTxnIndex.Store(s.hasTxnIndex.Load())
 	fresh.timesChecked.Store(s.timesChecked.Load())
+	fresh.understated.Store(s.understated.Load())
 	fresh.integrity.inherit(&s.integrity, fresh.log.path())
 	fresh.replaced, fresh.inherited, fresh.createdMs = s.replaced, s.inherited, s.createdMs
 	fresh.sinceEntry, fresh.firstTimestamp, fresh.hasFirst = s.sinceEntry, s.firstTimestamp, s.hasFirst
