@@ -8,6 +8,7 @@ import (
 
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
 
@@ -126,6 +127,27 @@ func TestHeadersFromBeforeTheStartDoNotShortenRetention(t *testing.T) {
 		m.RunRetention()
 		if l.StartOffset() != 0 {
 			t.Errorf("%d in the header: the records are deleted", stated)
+		}
+	}
+}
+
+func TestNoCheckpointIsBelievedBeyondItsLog(t *testing.T) {
+	for _, name := range []string{cleanedName, recoveryPointName, logStartName} {
+		mem, now := vfs.NewMem(), newClock(someTime)
+		m := steppedCleaner(t, mem, now)
+		keyed(t, openLog(t, m, smallSegments()), someTime, "k", "first")
+		must.NoError(t, m.Close(true))
+		must.NoError(t, vfs.ReplaceFile(mem, testDir+"/"+name, []byte("0\n1\nsongs 0 3\n"), true))
+		l := openLog(t, steppedCleaner(t, mem, now), smallSegments())
+		for _, key := range []string{"k", "a", "b"} {
+			keyed(t, l, someTime, key, key)
+		}
+		m = steppedCleaner(t, mem.Clone(), now)
+		l = openLog(t, m, smallSegments())
+		l.SetHighWatermark(l.EndOffset())
+		must.NoError(t, m.CompactNow(t.Context(), l))
+		if got := allValues(t, l); !slices.Equal(got, []string{"1=k", "2=a", "3=b"}) || l.ProvenOffset() > cluster.Offset(1) {
+			t.Errorf("%s: %q, proven up to %d", name, got, l.ProvenOffset())
 		}
 	}
 }

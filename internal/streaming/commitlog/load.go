@@ -89,6 +89,9 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 		committed = 0
 	}
 	l.publish(segments, start, end, committed)
+	if err := l.fitCheckpoints(); err != nil {
+		return err
+	}
 	if err := l.fitEpochs(epochsKnown); err != nil {
 		return err
 	}
