@@ -183,10 +183,11 @@ func printSummary(line func(key string, value any), m *metric.Metric) {
 	line("cnt_"+m.Name, t.Count)
 	line("sum_"+m.Name, t.Sum.Milliseconds())
 	if m.Quantiles {
-		line("p50_"+m.Name, t.Quantile(0.5).Milliseconds())
-		line("p95_"+m.Name, t.Quantile(0.95).Milliseconds())
-		line("p99_"+m.Name, t.Quantile(0.99).Milliseconds())
-		line("p999_"+m.Name, t.Quantile(0.999).Milliseconds())
+		recent := t.Recent(metric.ThisMinute())
+		line("p50_"+m.Name, recent.Quantile(0.5).Milliseconds())
+		line("p95_"+m.Name, recent.Quantile(0.95).Milliseconds())
+		line("p99_"+m.Name, recent.Quantile(0.99).Milliseconds())
+		line("p999_"+m.Name, recent.Quantile(0.999).Milliseconds())
 	}
 }
 

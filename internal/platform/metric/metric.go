@@ -41,17 +41,37 @@ type Distribution struct {
 	Sum      time.Duration
 	Min, Max time.Duration
 	buckets  [subBuckets * 36]uint32 // by bucketOf; 36 doublings of a microsecond are 19 hours
+
+	// The buckets wrap around, so only their differences count. These are the figures at the beginning of minute, and of
+	// the one before it. They never change, so copies share them; nil is empty.
+	thisMinute, lastMinute *Distribution
+	minute                 Minute
 }
+
+// Minute counts the minutes of this process.
+type Minute int64
+
+var processBegan = time.Now()
+
+// MinuteOf returns the minute of a time.
+func MinuteOf(t time.Time) Minute { return Minute(t.Sub(processBegan) / time.Minute) }
+
+// ThisMinute returns the present one.
+func ThisMinute() Minute { return Minute(time.Since(processBegan) / time.Minute) }
 
 // subBuckets is the number of buckets in each doubling. With 8, a quantile is at most an eighth too
 // large.
 const subBuckets = 8
 
-// Add adds n durations of d.
-func (d *Distribution) Add(n int64, duration time.Duration) {
+// Add adds a duration n times.
+func (d *Distribution) Add(n int64, duration time.Duration) { d.AddIn(ThisMinute(), n, duration) }
+
+// AddIn is Add for a caller that has read the clock.
+func (d *Distribution) AddIn(now Minute, n int64, duration time.Duration) {
 	if n <= 0 {
 		return
 	}
+	d.advance(now)
 	duration = max(duration, 0)
 	if d.Count == 0 || duration < d.Min {
 		d.Min = duration
@@ -62,20 +82,22 @@ func (d *Distribution) Add(n int64, duration time.Duration) {
 	d.buckets[bucketOf(duration)] += uint32(n)
 }
 
-// Merge adds the durations of another distribution.
-func (d *Distribution) Merge(other *Distribution) {
-	if other.Count == 0 {
+// Recent returns the durations of this minute and the one before, for their quantiles. Min and Max remain those of all.
+func (d *Distribution) Recent(now Minute) Distribution {
+	aged := *d
+	aged.advance(now)
+	return aged.Since(aged.lastMinute)
+}
+
+func (d *Distribution) advance(now Minute) {
+	if now <= d.minute {
 		return
 	}
-	if d.Count == 0 || other.Min < d.Min {
-		d.Min = other.Min
+	d.lastMinute, d.thisMinute = d.thisMinute, &Distribution{Count: d.Count, Sum: d.Sum, buckets: d.buckets}
+	if now > d.minute+1 {
+		d.lastMinute = d.thisMinute
 	}
-	d.Max = max(d.Max, other.Max)
-	d.Count += other.Count
-	d.Sum += other.Sum
-	for i, n := range other.buckets {
-		d.buckets[i] += n
-	}
+	d.minute = now
 }
 
 // Since returns the durations that were added after an earlier copy, which may be nil. Min and Max remain those of all.
@@ -110,7 +132,8 @@ func limitOf(bucket int) time.Duration {
 	return time.Duration(bucket%subBuckets+subBuckets+1) << doublings * time.Microsecond
 }
 
-// Quantile returns approximately the duration that a share q of all durations does not exceed.
+// Quantile returns approximately the duration that a share q of all durations does not exceed. It is for
+// the result of Recent or Since.
 func (d *Distribution) Quantile(q float64) time.Duration {
 	rank, seen := int64(q*float64(d.Count)), int64(0)
 	for bucket, n := range d.buckets {

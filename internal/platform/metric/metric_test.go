@@ -40,3 +40,21 @@ func TestBucketsFollowEachOther(t *testing.T) {
 		}
 	}
 }
+
+func TestQuantilesCoverTheLastMinutes(t *testing.T) {
+	const quick, slow = time.Millisecond, 500 * time.Millisecond
+	var d Distribution
+	for minute := range Minute(8) { // the bucket wraps around
+		d.AddIn(minute, 1<<30, quick)
+	}
+	d.AddIn(8, 10, slow)
+	for now, want := range map[Minute]time.Duration{8: quick, 9: slow, 10: 0} {
+		recent := d.Recent(now)
+		if got := recent.Quantile(0.99).Truncate(quick); got != want {
+			t.Errorf("minute %d: %v, want %v", now, got, want)
+		}
+	}
+	if d.Count != 8<<30+10 {
+		t.Errorf("the count is %d", d.Count)
+	}
+}

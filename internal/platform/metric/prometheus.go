@@ -37,10 +37,11 @@ func WritePrometheus(w io.Writer, list []Metric, quantiles []string) error {
 				writeSample(out, name, m.Labels, m.Value)
 				continue
 			}
+			recent := m.Times.Recent(ThisMinute())
 			for _, quantile := range quantiles {
 				q, _ := strconv.ParseFloat(quantile, 64)
 				labels := append(slices.Clip(m.Labels), Label{"quantile", quantile})
-				writeSample(out, name, labels, milliseconds(m.Times.Quantile(q)))
+				writeSample(out, name, labels, milliseconds(recent.Quantile(q)))
 			}
 			writeSample(out, name+"_sum", m.Labels, milliseconds(m.Times.Sum))
 			writeSample(out, name+"_count", m.Labels, float64(m.Times.Count))

@@ -76,19 +76,19 @@ func (t *timing) sent(from, total time.Duration) {
 	if handled := time.Duration(t.handled.Load()); handled > 0 {
 		local = min(local, handled) // a handler may answer before it returns
 	}
-	f := t.api.figures
+	f, now := t.api.figures, metric.MinuteOf(t.began.Add(total))
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.local.Add(1, local)
-	f.remote.Add(1, t.answered-local)
-	f.responseQueue.Add(1, from-t.answered)
-	f.responseSend.Add(1, total-from)
-	f.total.Add(1, total)
+	f.local.AddIn(now, 1, local)
+	f.remote.AddIn(now, 1, t.answered-local)
+	f.responseQueue.AddIn(now, 1, from-t.answered)
+	f.responseSend.AddIn(now, 1, total-from)
+	f.total.AddIn(now, 1, total)
 	if t.variant != "" {
 		if f.variants[t.variant] == nil {
 			f.variants[t.variant] = new(metric.Distribution)
 		}
-		f.variants[t.variant].Add(1, total)
+		f.variants[t.variant].AddIn(now, 1, total)
 	}
 }
 
