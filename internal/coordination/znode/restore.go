@@ -184,6 +184,16 @@ func (r *snapshotReader) positive32() int32 {
 	return int32(v)
 }
 
+// counter reads a number of created children. One from ZooKeeper 3.4 can have wrapped around, and is stored with its
+// sign extended to 64 bits.
+func (r *snapshotReader) counter() int32 {
+	v := int64(r.uvarint())
+	if v != int64(int32(v)) {
+		r.fail(damaged("counter %d does not fit 32 bits", v))
+	}
+	return int32(v)
+}
+
 func (r *snapshotReader) zxid() jute.Zxid {
 	v := r.uvarint()
 	if v > math.MaxInt64 {
@@ -318,7 +328,7 @@ func (r *restorer) readNode() (n node, children int32) {
 		in.fail(damaged("a node has unknown flags %#x", n.flags))
 	}
 	if n.flags&flagParent != 0 {
-		children, n.counter, n.pzxid = in.positive32(), in.positive32(), in.zxid()
+		children, n.counter, n.pzxid = in.positive32(), in.counter(), in.zxid()
 	}
 	if n.flags&flagACL != 0 {
 		n.acl = r.readACL()

@@ -15,6 +15,7 @@ func wideTree(parents, children int) *Imported {
 	root := &Imported{ACL: jute.OpenACL}
 	for i := range parents {
 		parent := &Imported{Name: fmt.Sprint("p", i), ACL: jute.OpenACL}
+		parent.Stat.Cversion = int32(i << 26) // the later counters have wrapped around
 		for j := range children {
 			stat := jute.Stat{Czxid: jute.Zxid(1<<40 + j), Ctime: 1 << 41}
 			parent.Children = append(parent.Children, &Imported{Name: fmt.Sprint(j), Data: make([]byte, (i+j)%13), ACL: jute.OpenACL, Stat: stat})
