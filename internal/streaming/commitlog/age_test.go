@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"understudy/internal/checks/must"
@@ -146,8 +147,31 @@ func TestNoCheckpointIsBelievedBeyondItsLog(t *testing.T) {
 		l = openLog(t, m, smallSegments())
 		l.SetHighWatermark(l.EndOffset())
 		must.NoError(t, m.CompactNow(t.Context(), l))
-		if got := allValues(t, l); !slices.Equal(got, []string{"1=k", "2=a", "3=b"}) || l.ProvenOffset() > cluster.Offset(1) {
+		if got := allValues(t, l); !slices.Equal(got, []string{"1=k", "2=a", "3=b"}) || l.ProvenOffset() > 1 {
 			t.Errorf("%s: %q, proven up to %d", name, got, l.ProvenOffset())
 		}
 	}
+}
+
+func TestAFreeCleanerThreadTakesASmallLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := testConfig(vfs.NewMem(), testDir)
+		settings.Compact = true
+		m := openManager(t, settings)
+		m.SetCleaner(CleanerConfig{Threads: 2, KeyMapBytes: 1 << 20, BytesPerSecond: 500, Backoff: time.Second})
+		fill := func(topic string, records int) *Log {
+			l, err := m.GetOrCreate(cluster.TopicPartition{Topic: topic}, cluster.TopicID{1}, smallSegments(), true)
+			must.NoError(t, err)
+			for range records {
+				keyed(t, l, time.Now().UnixMilli(), "k", "v")
+			}
+			closeSegment(t, l)
+			time.Sleep(30 * time.Second)
+			return l
+		}
+		large, small := fill("large", 1000), fill("small", 2)
+		if many, few := allValues(t, large), allValues(t, small); len(many) == 1 || len(few) != 1 {
+			t.Errorf("the logs have %d and %d records", len(many), len(few))
+		}
+	})
 }

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"understudy/internal/platform/processor"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
@@ -109,34 +107,43 @@ func (m *Manager) pause(duration time.Duration) bool {
 // Compact cleans the logs that are dirty enough now. The background also does this regularly.
 func (m *Manager) Compact() { m.cleaner.run(slices.Values(m.All())) }
 
-// run cleans logs until all are clean enough.
+// run cleans logs until all are clean enough. While some are in progress, it looks for others after each backoff.
 func (c *cleaner) run(logs iter.Seq[*Log]) {
+	busy, done := map[*Log]bool{}, make(chan *Log)
+	awaitFewerThan := func(limit int) {
+		for len(busy) >= limit {
+			delete(busy, <-done)
+		}
+	}
+	defer awaitFewerThan(1)
 	for !c.m.stopping() {
 		c.mu.Lock()
 		config, threads := c.config, c.threads
 		c.mu.Unlock()
-		due := c.due(logs)
-		if len(due) == 0 || config.Threads == 0 {
+		due := c.due(logs, busy)
+		if len(due)+len(busy) == 0 || config.Threads == 0 {
 			return
 		}
-		sharers := config.Threads
-		if len(c.m.keepers) == 1 {
-			sharers = min(sharers, len(due))
-		}
-		var group errgroup.Group
-		group.SetLimit(config.Threads)
 		for _, cleaning := range due {
-			cleaning.keyMapBytes = config.KeyMapBytes / int64(sharers)
+			cleaning.keyMapBytes = config.KeyMapBytes / int64(config.Threads)
 			if c.m.config.Stepped {
 				c.clean(cleaning)
 				continue
 			}
-			group.Go(func() error {
+			busy[cleaning.log] = true
+			go func() {
 				c.cleanInTurn(cleaning, threads)
-				return nil
-			})
+				done <- cleaning.log
+			}()
+			awaitFewerThan(config.Threads)
 		}
-		_ = group.Wait()
+		if len(due) == 0 {
+			select {
+			case l := <-done:
+				delete(busy, l)
+			case <-time.After(max(config.Backoff, backoffMin)):
+			}
+		}
 	}
 }
 
@@ -154,12 +161,12 @@ func (c *cleaner) cleanInTurn(cleaning *cleaning, threads chan struct{}) {
 	c.clean(cleaning)
 }
 
-// due lists the logs that are dirty enough, the dirtiest first.
-func (c *cleaner) due(logs iter.Seq[*Log]) []*cleaning {
+// due lists the logs that are dirty enough and not busy, the dirtiest first.
+func (c *cleaner) due(logs iter.Seq[*Log], busy map[*Log]bool) []*cleaning {
 	now := c.m.config.Now()
 	var due []*cleaning
 	for l := range logs {
-		if !l.mayCompact() || l.Failed() != nil || c.isPostponed(l, now) {
+		if busy[l] || !l.mayCompact() || l.Failed() != nil || c.isPostponed(l, now) {
 			continue
 		}
 		if l.future.Load() != nil { // the move would have to copy the new segments

@@ -248,7 +248,7 @@ func TestAChangeOfThePolicyEndsAPlannedCompaction(t *testing.T) {
 		keyed(t, l, now.Load(), "key", "value")
 	}
 	m.Background()
-	planned, size := m.cleaner.due(slices.Values(m.All()))[0], l.Size()
+	planned, size := m.cleaner.due(slices.Values(m.All()), nil)[0], l.Size()
 	planned.keyMapBytes = 1 << 20
 	config.Delete, config.Compact = true, false
 	l.SetConfig(config)
