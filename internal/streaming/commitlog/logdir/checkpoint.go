@@ -31,6 +31,9 @@ type offsetsByPartition map[cluster.TopicPartition]cluster.Offset
 
 func encodeOffsets(offsets offsetsByPartition) []byte {
 	partitions := slices.SortedFunc(maps.Keys(offsets), cluster.TopicPartition.Compare)
+	if len(partitions) > 0 && partitions[0] == checksumEntry {
+		partitions = append(partitions[1:], checksumEntry)
+	}
 	out := CheckpointHeader(len(partitions))
 	for _, tp := range partitions {
 		out = append(out, tp.Topic...)
@@ -119,7 +122,7 @@ func readOffsets(fsys vfs.FS, path string) (offsetsByPartition, error) {
 	}
 	offsets, err := decodeOffsets(data)
 	if err == nil {
-		err = offsets.verify()
+		err = offsets.verify(data)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)

@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"bytes"
 	"errors"
 	"hash/crc32"
 
@@ -8,18 +9,20 @@ import (
 )
 
 // checksumEntry has the CRC-32 of a checkpoint without this entry. No topic can have its name. Apache's broker ignores
-// entries without a log, and drops them when it writes the file, so the checksum is never outdated.
+// entries without a log, and drops them when it writes the file. Our versions without tiered storage keep it while they
+// change the others. But they sort it to the front, so it is written last, and counts only there.
 var checksumEntry = cluster.TopicPartition{Topic: "#checksum"}
 
 func (offsets offsetsByPartition) checksum() cluster.Offset {
 	return cluster.Offset(crc32.ChecksumIEEE(encodeOffsets(offsets)))
 }
 
-// verify checks and removes the checksumEntry, if there is one.
-func (offsets offsetsByPartition) verify() error {
+// verify checks and removes the checksumEntry, if there is one. data is the file.
+func (offsets offsetsByPartition) verify(data []byte) error {
 	stated, summed := offsets[checksumEntry]
+	mayBeOutdated := bytes.HasPrefix(data, append(CheckpointHeader(len(offsets)), checksumEntry.Topic...))
 	delete(offsets, checksumEntry)
-	if summed && stated != offsets.checksum() {
+	if summed && !mayBeOutdated && stated != offsets.checksum() {
 		return errors.New("its checksum is wrong")
 	}
 	return nil
