@@ -156,6 +156,9 @@ func (k *keeper) tick() {
 	if due("high watermarks", periods.HighWatermark) && d.HighWatermarkMoved.Swap(false) {
 		_ = k.checkpointHighWatermarks()
 	}
+	if due("topic ids", topicIDInterval) {
+		k.writeTopicIDs()
+	}
 	if due("retention", periods.RetentionCheck) || d.IsFull() && due("full", retentionWhenFull) {
 		k.runRetention()
 	}

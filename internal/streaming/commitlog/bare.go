@@ -4,13 +4,14 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 )
 
 // A bare log has never had a record, and costs no fsync of its own. It loses nothing in a crash: an
 // empty log can take any topic id, and keeps no epochs. So it has no epoch checkpoint, and its id stays
-// in the staged file until a clean stop: a torn partition.metadata would stop Apache's broker.
+// in the staged file until shareTopicID: a torn partition.metadata would stop Apache's broker.
 // The next tick makes the folders of all new logs durable, because a missing folder counts as a lost log.
 //
 // The files of a new log cost several times as much as its folder, and the controller's other requests
@@ -98,25 +99,76 @@ func bareByTopic(logs []*Log) (groups [][]*Log) {
 	return groups
 }
 
-// shareTopicID writes partition.metadata for one group of bareByTopic, in a clean stop. Under a KRaft controller, a single
-// log without it makes Apache's broker refuse all its roles. The logs get links to one file, so one fsync serves all.
-func shareTopicID(logs []*Log) error {
-	written := ""
-	for _, l := range logs {
-		fsys, path := l.location.files.fs, l.location.filePath(partitionMetadataName)
-		var err error
-		if written == "" || fsys.Link(written, path) != nil {
-			written, err = path, l.writeTopicID(false)
-		} else if l.topicID.isStaged() {
-			err = fsys.Remove(l.location.filePath(stagedMetadataName))
+const (
+	topicIDInterval = 2 * time.Second // most new logs that get records have them by then
+	topicIDsAtOnce  = 100             // topics; the other periodic work waits for their fsyncs
+)
+
+// writeTopicIDs gives the bare logs of the directory their partition.metadata.
+func (k *keeper) writeTopicIDs() {
+	if k.dir.IsFull() || !k.flusher.bareIDs.Swap(false) {
+		return
+	}
+	for i, logs := range bareByTopic(slices.Collect(k.logs)) {
+		if i == topicIDsAtOnce || k.m.stopping() || shareTopicID(logs) != nil {
+			k.flusher.bareIDs.Store(true)
+			return
 		}
-		if errors.Is(err, fs.ErrNotExist) { // the folder was removed, or has been moved
-			written = ""
-		} else if err != nil {
+	}
+}
+
+// shareTopicID writes partition.metadata for one group of bareByTopic. Under a KRaft controller, a single log without it
+// makes Apache's broker refuse all its roles. The logs get links to one file, so one fsync serves all.
+func shareTopicID(logs []*Log) error {
+	var source *Log
+	for _, l := range logs {
+		written, err := l.takeTopicID(source)
+		if written {
+			source = l
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the folder was removed
 			return l.location.failUnlessFull(err)
 		}
 	}
 	return nil
+}
+
+// takeTopicID links the file of an earlier log of its group, which may be nil, or writes one.
+func (l *Log) takeTopicID(source *Log) (written bool, err error) {
+	defer l.location.dir().Background.Begin().Add(-1)
+	if source != nil { // after its deletion, the path may be another topic's
+		source.maintenance.Lock()
+		defer source.maintenance.Unlock()
+	}
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	if l.location.closed.Load() {
+		return false, nil
+	}
+	if source != nil && source.Failed() == nil && l.linkTopicID(source.location.filePath(partitionMetadataName)) {
+		return false, nil
+	}
+	err = l.writeTopicID(false)
+	return err == nil, err
+}
+
+// linkTopicID reports whether it has made the link. A log with records gets none: a power loss could take both names.
+func (l *Log) linkTopicID(source string) bool {
+	l.writer.Lock()
+	defer l.writer.Unlock()
+	fsys, t := l.location.files.fs, &l.topicID
+	if !l.location.bare.Load() || fsys.Link(source, l.location.filePath(partitionMetadataName)) != nil {
+		return false
+	}
+	l.published.active().namesSynced = false
+	t.staged.Lock()
+	defer t.staged.Unlock()
+	if t.staged.path != "" {
+		_ = fsys.Remove(t.staged.path) // otherwise the next start does it
+	}
+	t.staged.path = ""
+	t.setDirty(false)
+	return true
 }
 
 // endBare is called before a change of the log's content. It asks for the small files that a bare log has

@@ -27,7 +27,7 @@ func filesIn(t *testing.T, fsys vfs.FS, l *Log) (names []string) {
 func crowded(t *testing.T, fsys vfs.FS) (m *Manager, last *Log) {
 	t.Helper()
 	config := testConfig(fsys, testDir)
-	config.Stepped = true
+	config.Stepped, config.Now = true, newClock(someTime).now
 	m = openManager(t, config)
 	for number := range int32(newLogsPerTick + 1) {
 		var err error
@@ -127,7 +127,7 @@ func TestEmptyLogCostsNoFsync(t *testing.T) {
 		}
 		return nil
 	}), testDir)
-	config.Stepped = true
+	config.Stepped, config.Now = true, newClock(someTime).now
 	for round, clean := range []bool{false, true, false, true} {
 		m := openManager(t, config)
 		if l := m.Get(testPartition); round > 0 && (l.TopicID() != cluster.TopicID{1, 2, 3} || l.LostTail()) {
@@ -206,5 +206,23 @@ func TestNewLogInAPowerLoss(t *testing.T) {
 		check(l, 1)
 		m.Background()
 		check(l, 1)
+	}
+}
+
+func TestEmptyLogsGetTheirTopicIDInTheBackground(t *testing.T) {
+	mem := vfs.NewMem()
+	m, last := crowded(t, mem)
+	m.Background()
+	m.config.Now = newClock(someTime + topicIDInterval.Milliseconds()).now
+	m.Background()
+	for _, l := range m.All() {
+		if names := filesIn(t, mem, l); !slices.Contains(names, partitionMetadataName) || slices.Contains(names, stagedMetadataName) {
+			t.Fatalf("%v has %v", l.TopicPartition(), names)
+		}
+	}
+	mustAppend(t, last, batchOf(t, record.DefaultOptions(), 1, "x"))
+	must.NoError(t, last.SyncTo(1))
+	if id := openManager(t, testConfig(mem.Crash(nil), testDir)).Get(last.TopicPartition()).TopicID(); id != last.TopicID() {
+		t.Errorf("after a power loss, the record has the id %v", id)
 	}
 }

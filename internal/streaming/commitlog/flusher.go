@@ -24,6 +24,8 @@ type flusher struct {
 
 	hasRecords, hasBulk, hasTasks queue.Signal
 
+	bareIDs atomic.Bool // a bare log may lack partition.metadata
+
 	mu struct { // never held during I/O
 		sync.Mutex
 		backlog   backlog
@@ -230,6 +232,9 @@ const newEpochsPerTick = 100
 // enqueue adds a task for a log to the background work. The number of logs bounds the queue.
 func (f *flusher) enqueue(l *Log, what task) {
 	if l.location.bare.Load() && what != taskCheckpoint {
+		if what == taskTopicID {
+			f.bareIDs.Store(true)
+		}
 		return
 	}
 	f.mu.Lock()

@@ -266,6 +266,7 @@ func (m *Manager) add(l *Log) {
 	defer m.mu.Unlock()
 	m.mu.logs[l.location.tp] = l
 	m.mu.ordered.Set(l.location.tp, l)
+	l.location.flusher().bareIDs.Store(true)
 }
 
 // Unavailable returns the error that GetOrCreate would return because of a failed directory.
