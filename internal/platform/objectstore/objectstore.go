@@ -24,6 +24,7 @@ type Store interface {
 	ReadAt(ctx context.Context, key string, p []byte, offset int64) error
 	// Get returns an object of at most limit bytes. An empty one is not nil.
 	Get(ctx context.Context, key string, limit int64) ([]byte, error)
+	// Size fails for an object whose storage class cannot be read. For any other, it counts as no access.
 	Size(ctx context.Context, key string) (int64, error)
 	// List returns the keys that begin with prefix, in ascending order.
 	List(ctx context.Context, prefix string) ([]string, error)

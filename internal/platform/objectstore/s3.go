@@ -68,7 +68,7 @@ func newS3(c S3Config, transport http.RoundTripper) (Store, error) {
 	c.PartBytes = cmp.Or(c.PartBytes, defaultPartBytes)
 	options := &minio.Options{
 		Creds: c.credentials(), Secure: endpoint.Scheme == "https", Region: c.Region, MaxRetries: attempts,
-		Transport: watchdog{transport, cmp.Or(c.Patience, defaultPatience)},
+		Transport: &throttle{next: watchdog{transport, cmp.Or(c.Patience, defaultPatience)}},
 	}
 	options.Transport = ownRegion{options.Transport, endpoint, c.Region, options.Creds}
 	switch {
@@ -208,21 +208,48 @@ func (s *s3) Size(ctx context.Context, key string) (_ int64, err error) {
 	if status := minio.ToErrorResponse(err).StatusCode; status != 0 && status < http.StatusInternalServerError {
 		err = cmp.Or(s.readAt(ctx, key, make([]byte, 1), 0), err) // the answer to HEAD has no body that names the cause
 	}
+	if err == nil && info.Size > 0 && mayBeArchived(info.Headers) {
+		err = s.readAt(ctx, key, make([]byte, 1), 0)
+	}
 	return info.Size, err
 }
 
-func (s *s3) List(ctx context.Context, prefix string) ([]string, error) {
-	return s.list(ctx, prefix, true)
+// mayBeArchived reports whether Amazon would need a restore before a read. Other providers use these names more freely.
+func mayBeArchived(header http.Header) bool {
+	class := header.Get("X-Amz-Storage-Class")
+	return class == "GLACIER" || class == "DEEP_ARCHIVE" || header.Get("X-Amz-Archive-Status") != ""
 }
 
-func (s *s3) Folders(ctx context.Context, prefix string) ([]string, error) {
-	keys, err := s.list(ctx, prefix, false)
+// List asks again after the last key. Some stores count the delete markers of a bucket with versions against a page, and
+// then report the end too early.
+func (s *s3) List(ctx context.Context, prefix string) (keys []string, err error) {
+	defer s.explain(&err, "list", prefix)
+	options := minio.ListObjectsOptions{Prefix: prefix, Recursive: true}
+	for {
+		more, err := s.list(ctx, options)
+		status := minio.ToErrorResponse(err).StatusCode
+		if len(keys) > 0 && (status == http.StatusBadRequest || status == http.StatusNotImplemented) { // it lacks start-after
+			return keys, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		more = slices.DeleteFunc(more, func(key string) bool { return key <= options.StartAfter })
+		if len(more) == 0 {
+			return keys, nil
+		}
+		keys, options.StartAfter = append(keys, more...), more[len(more)-1]
+	}
+}
+
+func (s *s3) Folders(ctx context.Context, prefix string) (_ []string, err error) {
+	defer s.explain(&err, "list", prefix)
+	keys, err := s.list(ctx, minio.ListObjectsOptions{Prefix: prefix})
 	return FoldersOf(keys, prefix), err
 }
 
-func (s *s3) list(ctx context.Context, prefix string, recursive bool) (keys []string, err error) {
-	defer s.explain(&err, "list", prefix)
-	for object := range s.core.ListObjectsIter(ctx, s.config.Bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: recursive}) {
+func (s *s3) list(ctx context.Context, options minio.ListObjectsOptions) (keys []string, _ error) {
+	for object := range s.core.ListObjectsIter(ctx, s.config.Bucket, options) {
 		if object.Err != nil {
 			return nil, object.Err
 		}

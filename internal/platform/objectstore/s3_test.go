@@ -127,3 +127,31 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 	c.Endpoint = "http://user:hush@127.0.0.1"
 	wantCause(t, "endpoint", second(objectstore.NewS3(c)))
 }
+
+func TestS3ContinuesAListingThatEndsEarly(t *testing.T) {
+	c := mockS3(t, httptest.NewServer, func(w http.ResponseWriter, r *http.Request) {
+		key := map[string]string{"": "a", "a": "b", "b": "b"}[r.URL.Query().Get("start-after")]
+		io.WriteString(w, "<ListBucketResult><Contents><Key>"+key+"</Key></Contents></ListBucketResult>")
+	})
+	if keys, err := openS3(t, c).List(t.Context(), ""); err != nil || len(keys) != 2 {
+		t.Errorf("%v, %v", keys, err)
+	}
+}
+
+func TestS3SizeReadsOnlyWhatMayBeArchived(t *testing.T) {
+	for header, fails := range map[[2]string]bool{
+		{"X-Amz-Storage-Class", "INTELLIGENT_TIERING"}: false, {"X-Amz-Storage-Class", "GLACIER_IR"}: false,
+		{"X-Amz-Storage-Class", "GLACIER"}: true, {"X-Amz-Archive-Status", "ARCHIVE_ACCESS"}: true,
+	} {
+		c := mockS3(t, httptest.NewServer, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set(header[0], header[1])
+			if r.Method == http.MethodGet {
+				w.WriteHeader(http.StatusForbidden)
+			}
+			io.WriteString(w, "<Error><Code>InvalidObjectState</Code></Error>")
+		})
+		if _, err := openS3(t, c).Size(t.Context(), "a"); (err != nil) != fails {
+			t.Errorf("%v: %v", header, err)
+		}
+	}
+}
