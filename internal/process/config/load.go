@@ -101,6 +101,8 @@ func newSettings(t table, values map[string]string, strict bool, server string, 
 		case jvmTLS.byName[name] != nil:
 			s.take(jvmTLS.byName[name], value, "Java")
 		case k == nil && server == "Kafka" && s.listenerSecurity(name, value):
+		case server == "Kafka" && IsForeignTiering(name, value):
+			s.problems.add(name, value, "understudy cannot read Confluent's tiered storage, and would hide the records there", ForeignTieringRemedy)
 		case k == nil && other(s, name, value):
 		case k == nil:
 			s.unknown(name, value, strict)

@@ -281,3 +281,14 @@ func checkLocalRetention(effective map[string]string) (name string, err error) {
 	}
 	return "", nil
 }
+
+// ForeignTieringKey turns on the tiered storage of Confluent Server, for a topic or as the default.
+const ForeignTieringKey = "confluent.tier.enable"
+
+// ForeignTieringRemedy is the advice for a cluster with that.
+const ForeignTieringRemedy = "copy the topics to a new cluster; remove the setting only if the disks have all records that you need"
+
+// IsForeignTiering reports whether a setting lets Confluent Server keep records outside its disks.
+func IsForeignTiering(name, value string) bool {
+	return (name == ForeignTieringKey || name == "confluent.tier.feature") && strings.EqualFold(value, "true")
+}

@@ -126,3 +126,11 @@ func TestTheKeyWithoutAPluginOnlyWarns(t *testing.T) {
 		t.Errorf("%v, %v", warnings, err)
 	}
 }
+
+func TestConfluentsTieredStorageStopsTheStart(t *testing.T) {
+	for line, stops := range map[string]bool{"confluent.tier.feature=true": true, "confluent.tier.enable=TRUE": true, "confluent.tier.enable=false": false} {
+		if _, _, err := ParseBroker(minimal(line), false); (err != nil) != stops {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+}

@@ -44,6 +44,8 @@ func TestStartStopsAtDataThatItCannotServeWhole(t *testing.T) {
 	}{
 		{name: "the cache of remote indexes", trace: "remote-log-index-cache/x", path: topicConfig, data: tiered, harmless: local, want: "tiered"},
 		{name: "a start before the first segment", trace: "log-start-offset-checkpoint", path: topicConfig, data: tiered, harmless: local, want: "tiered"},
+		{name: "Confluent's tiers", trace: "log-start-offset-checkpoint", path: topicConfig, harmless: local, want: "confluent.tier.enable",
+			data: `{"version":1,"config":{"confluent.tier.enable":"true"}}`},
 		{name: "a KRaft controller", trace: "__cluster_metadata-0/quorum-state", path: registry.PathController, want: "KRaft",
 			data: `{"version":2,"brokerid":3000,"timestamp":"1","kraftControllerEpoch":4}`},
 		{name: "copied metadata", path: registry.PathMigration, want: "KRaft", logsMayBeRun: true,

@@ -28,12 +28,16 @@ func checkWayIn(s *admin.ClusterState, programs admin.Programs) (found Findings)
 			"To move to understudy, copy the topics to a new cluster.")
 		return found
 	}
-	var oldTopics []string
-	for _, topic := range s.Topics {
-		if interbroker.IsOldFormat(kafkaversion.Parse(topic.Settings[kafkaversion.TopicFormatKey])) {
-			oldTopics = append(oldTopics, topic.Name)
+	for _, id := range ids {
+		for name, setting := range s.Settings[id] { // any order: the finding is the same
+			if config.IsForeignTiering(name, setting.MaybeValue()) {
+				found.add(Note, "This cluster has Confluent's tiered storage (confluent.tier.*), which understudy cannot read.",
+					"To move to understudy, "+config.ForeignTieringRemedy+".")
+				return found
+			}
 		}
 	}
+	oldTopics := oldFormatTopics(s)
 	oldest, condition := kafkaversion.Newest, ""
 	for _, id := range ids {
 		peer := programs.Apache[id]
@@ -143,9 +147,40 @@ func checkWayBack(s *admin.ClusterState, programs admin.Programs) (found Finding
 			origin, since, text.what, admin.Some(slices.Compact(slices.Sorted(slices.Values(places[format]))))),
 			fmt.Sprintf("Return to %s or later instead. For %s, first %s.", since, origin, text.remedy))
 	}
+	found = append(found, checkOldFormat(s, programs, origin)...)
 	if len(unchecked) > 0 && origin < kafkaversion.Newest {
 		found.add(Note, fmt.Sprintf("It is not known yet whether Apache Kafka %s could read %s.", origin, admin.Some(unchecked)),
 			"Before you return to it, run doctor again, as a user who may describe the cluster.").Kind = Incomplete
+	}
+	return found
+}
+
+func oldFormatTopics(s *admin.ClusterState) (names []string) {
+	for _, topic := range s.Topics {
+		if interbroker.IsOldFormat(kafkaversion.Parse(topic.Settings[kafkaversion.TopicFormatKey])) {
+			names = append(names, topic.Name)
+		}
+	}
+	return names
+}
+
+// checkOldFormat finds the settings that understudy ignores, and that a returning broker of Apache Kafka would obey.
+func checkOldFormat(s *admin.ClusterState, programs admin.Programs, origin kafkaversion.Version) (found Findings) {
+	var places []string
+	for _, id := range slices.Sorted(maps.Keys(programs.Ours)) {
+		setting := s.Settings[id][kafkaversion.BrokerFormatKey]
+		if interbroker.IsOldFormat(kafkaversion.Parse(setting.MaybeValue())) {
+			places = append(places, fmt.Sprintf("%s of broker %d", kafkaversion.BrokerFormatKey, id))
+		}
+	}
+	for _, name := range oldFormatTopics(s) {
+		if !slices.Contains(s.Topic(name).Inherited, kafkaversion.TopicFormatKey) {
+			places = append(places, kafkaversion.TopicFormatKey+" of topic "+name)
+		}
+	}
+	if returning := (interbroker.Peer{Release: origin}); len(places) > 0 && returning.ObeysMessageFormat() {
+		found.add(Note, fmt.Sprintf("The way back to Apache Kafka %s is closed. It would write an old message format, which understudy's "+
+			"brokers cannot follow: %s.", origin, admin.Some(places)), "Remove these settings before the first of Apache's brokers returns.")
 	}
 	return found
 }

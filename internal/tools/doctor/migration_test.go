@@ -75,3 +75,20 @@ func TestKeysOfKafka2StandInTheWayOfKafka4(t *testing.T) {
 		t.Errorf("%+v", found)
 	}
 }
+
+func TestSettingsThatCloseAWay(t *testing.T) {
+	state := &admin.ClusterState{Settings: map[int32]map[string]kadm.Config{
+		1: {kafkaversion.BrokerFormatKey: {Value: new("0.10.2")}}, 2: {"confluent.tier.feature": {Value: new("true")}},
+	}}
+	state.Topics = []admin.Topic{{Name: "t", Settings: map[string]string{kafkaversion.TopicFormatKey: "0.9.0"}}}
+	for want, programs := range map[string]admin.Programs{
+		"log.message.format.version of broker 1, message.format.version of topic t": {Ours: map[int32]*interbroker.WayBack{1: {Origin: 208}}},
+
+		"":          {Ours: map[int32]*interbroker.WayBack{1: {Origin: 300}}},
+		"Confluent": {Apache: map[int32]interbroker.Peer{2: {Release: 306, Protocol: 306}}},
+	} {
+		if got := texts(CheckMigration(state, programs)); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}

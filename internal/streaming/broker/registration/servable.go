@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"understudy/internal/platform/vfs"
+	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/commitlog/logdir"
@@ -17,6 +18,7 @@ import (
 //
 //   - Tiered topics, if it has no tiered storage. The remote records would be hidden, and loading a log would
 //     drop their leader epochs, without which no broker can find them.
+//   - Topics in Confluent's tiered storage, whose format is not public.
 //   - A migration to KRaft. The controller does not speak to such a broker, and ZooKeeper may lag.
 //   - Brokers of Apache Kafka that are too old to work with it (apache_peers.go).
 //
@@ -33,6 +35,9 @@ func (k *Keeper) CheckBeforeLogs(ctx context.Context, cfg Config, fs vfs.FS) (is
 	}
 	err = Ask(ctx, cfg, func(ensemble *registry.Registry) error {
 		if err := k.checkPeers(ctx, ensemble); err != nil {
+			return err
+		}
+		if err := checkForeignTiering(ctx, ensemble); err != nil {
 			return err
 		}
 		if err := checkServable(ctx, ensemble, cfg.Tiering.Enabled, traces); err != nil || !cfg.Tiering.Enabled {
@@ -82,6 +87,16 @@ func checkServable(ctx context.Context, ensemble *registry.Registry, hasTier, tr
 		"set remote.log.storage.system.enable=true, and the store's keys as on the other brokers", len(tiered), tiered[0])
 }
 
+func checkForeignTiering(ctx context.Context, ensemble *registry.Registry) error {
+	const key = config.ForeignTieringKey
+	topics, err := topicsWith(ctx, ensemble, key, func(value string) bool { return config.IsForeignTiering(key, value) })
+	if len(topics) == 0 {
+		return err
+	}
+	return fmt.Errorf("topics with %s=true (%d, such as %s) keep records in Confluent's tiered storage, which understudy cannot read: %s",
+		key, len(topics), topics[0], config.ForeignTieringRemedy)
+}
+
 // tieredTopics returns their names, sorted.
 func tieredTopics(ctx context.Context, ensemble *registry.Registry) ([]string, error) {
 	topics, err := topicsWith(ctx, ensemble, "remote.storage.enable", func(value string) bool { return strings.EqualFold(value, "true") })
@@ -91,8 +106,8 @@ func tieredTopics(ctx context.Context, ensemble *registry.Registry) ([]string, e
 // topicsWith returns the sorted names of the topics whose own value of a setting matches.
 func topicsWith(ctx context.Context, ensemble *registry.Registry, key string, matches func(string) bool) (topics []string, err error) {
 	configs, err := ensemble.EntityConfigs(ctx, "topics")
-	for topic, config := range configs {
-		if matches(strings.TrimSpace(config[key])) {
+	for topic, settings := range configs {
+		if matches(strings.TrimSpace(settings[key])) {
 			topics = append(topics, topic)
 		}
 	}
