@@ -363,7 +363,7 @@ func TestObjectsGoAfterTheDelay(t *testing.T) {
 	c.fill(10, 20)
 	before := c.segmentObjects()
 	c.deleteBefore(10)
-	c.awaitCalls(20, storetest.ReadAt, ".log", nil) // rounds of the background
+	c.awaitCalls(20, storetest.Size, ".log", nil) // rounds of the background
 	if !slices.Equal(before, c.segmentObjects()) {
 		t.Fatalf("left: %v", c.segmentObjects())
 	}

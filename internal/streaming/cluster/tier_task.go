@@ -37,6 +37,7 @@ type TierTask struct {
 	TopicID    TopicID  `json:"topic_id"`
 	Partitions []int32  `json:"partitions,omitempty"`
 	Undelete   bool     `json:"undelete,omitempty"` // also take the copies below the log start
+	Force      bool     `json:"force,omitempty"`    // also if the store lists fewer copies than a marker names
 }
 
 // TierResult is the progress or the outcome of a TierTask.

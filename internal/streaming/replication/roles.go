@@ -328,7 +328,7 @@ func (w *roleWork) makeLeader(t *transition) {
 	h.role.Lock()
 	defer h.role.Unlock()
 	end := h.log.EndOffset()
-	holds := m.tier != nil && m.tier.Holds(h.log, t.assignment.LeaderEpoch)
+	holds := m.tier != nil && m.tier.Holds(h.log, t.assignment.LeaderEpoch, t.assignment.Recovery == cluster.Recovering)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	env := h.environment()

@@ -26,7 +26,7 @@ type Tier interface {
 	Beginning(ctx context.Context, log *commitlog.Log, localStart cluster.Offset,
 		endOf func(cluster.LeaderEpoch) (cluster.Offset, error)) (commitlog.Beginning, error)
 	// Holds reports whether a new leader must wait for Manager.Release. Wake is called when it does.
-	Holds(log *commitlog.Log, epoch cluster.LeaderEpoch) bool
+	Holds(log *commitlog.Log, epoch cluster.LeaderEpoch, unclean bool) bool
 	Wake()
 	// TopicDeleted is called before the log of a deleted topic is removed.
 	TopicDeleted(log *commitlog.Log)

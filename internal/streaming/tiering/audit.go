@@ -9,7 +9,7 @@ import (
 	"understudy/internal/streaming/tiering/catalog"
 )
 
-// auditsPerInterval bounds the partitions that a broker audits in each Config.Interval. One takes seven small reads.
+// auditsPerInterval bounds the partitions that a broker audits in each Config.Interval. One takes seven small requests.
 const auditsPerInterval = 30
 
 // audit looks at a partition's marker, at its oldest copy, which a rule of the bucket reaches first, and at one more copy in

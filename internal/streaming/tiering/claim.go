@@ -40,6 +40,7 @@ func (t *Tier) claim(ctx context.Context, task *cluster.TierTask) (claims []clus
 			return nil
 		}
 		marker.Owner, marker.ClaimedMs, marker.DeletedMs = self, t.Runner.Now().UnixMilli(), 0
+		marker.Reach = archive.Reach{} // a claim gives up the copies that this cluster lacks
 		return write(marker)
 	}
 	named := func(word string) bool { return len(task.Names) == 0 || slices.Contains(task.Names, word) }

@@ -31,6 +31,8 @@ var (
 	errInherited = fmt.Errorf("%w: it has them from a restore or as a clone", errUnclaimed)
 )
 
+const wrongStoreRemedy = `check the bucket, key.prefix, the permissions and the mount, or continue without these copies with "understudy tier claim"`
+
 // ownership is what a replica knows of its marker.
 type ownership struct {
 	trusted    atomic.Int64 // the copies below this offset were finished when the store was last found to be ours
@@ -43,6 +45,7 @@ type ownership struct {
 type markedState struct {
 	config               commitlog.LogConfig
 	start                cluster.Offset
+	reach                archive.Reach
 	partitions, replicas int
 }
 
@@ -107,8 +110,7 @@ func (t *Tier) mayAdopt(ctx context.Context, id catalog.Partition, self archive.
 	}
 	switch {
 	case archive.MayBeAbsent(err):
-		return fmt.Errorf("%w: the store shows neither the partition's marker nor its copies; check the bucket, key.prefix, "+
-			`the permissions and the mount, or continue without these copies with "understudy tier claim"`, err)
+		return fmt.Errorf("%w: the store shows neither the partition's marker nor its copies; %s", err, wrongStoreRemedy)
 	case err == nil && inherited:
 		return errInherited
 	case err == nil && len(samples) == 0:
@@ -120,6 +122,9 @@ func (t *Tier) mayAdopt(ctx context.Context, id catalog.Partition, self archive.
 // mayBegin is for a partition without marker and copies. In a clone or a restored topic, it goes with the first partition.
 // Otherwise a rehearsal would take it from the original, and leave its own records for the next restore.
 func (t *Tier) mayBegin(ctx context.Context, id catalog.Partition, self archive.Owner) error {
+	if err := t.recogniseStore(ctx); err != nil {
+		return err
+	}
 	restored, err := t.wasRestored(ctx, id)
 	if err != nil || !restored && self.CopiedMs == 0 {
 		return err
@@ -156,6 +161,11 @@ func (t *Tier) markedStateOf(p *partition) *markedState {
 	if one, found := image.Partition(p.log.TopicPartition()); found {
 		state.partitions, state.replicas = len(image.Topic(p.id.Topic).Partitions), len(one.Replicas)
 	}
+	_ = t.view(p.log, func(copies *catalog.Copies, lineage catalog.Lineage) { // otherwise the marker keeps its reach
+		if span, found := copies.At(lineage, copies.Uncopied(lineage)-1); found {
+			state.reach = archive.ReachOf(span.Segment)
+		}
+	})
 	return state
 }
 
@@ -202,6 +212,9 @@ func (t *Tier) updateMarker(ctx context.Context, p *partition, old archive.Marke
 	state, next := t.markedStateOf(p), old
 	if next.DeletedMs, next.LogStart = 0, state.start; state.partitions > 0 {
 		next.Topic.Partitions, next.Topic.Replicas = int32(state.partitions), int16(state.replicas)
+	}
+	if state.reach.Exceeds(old.Reach) {
+		next.Reach = state.reach
 	}
 	next.Undo = p.keptUndo(old.Undo, state.start)
 	next.Names = append(slices.DeleteFunc(slices.Clone(old.Names), func(name string) bool { return name == p.id.Topic }), p.id.Topic)

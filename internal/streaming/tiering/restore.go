@@ -62,6 +62,39 @@ func (t *Tier) survey(ctx context.Context, reader *inventory.Reader, id catalog.
 	return reader.Survey(ctx, id, names, listed)
 }
 
+// surveyFor is survey for an operator, who decides about missing copies.
+func (t *Tier) surveyFor(ctx context.Context, task *task, id catalog.Partition) (*inventory.Survey, error) {
+	found, err := t.survey(ctx, task.reader, id, task.Names)
+	if err != nil || found.Short == nil {
+		return found, err
+	}
+	if !task.Force {
+		return nil, fmt.Errorf("%w; --force gives them up", found.Short)
+	}
+	found.Unusable = append(found.Unusable, fmt.Sprintf("the last copies, up to offset %d", found.Marker.Reach.Next-1))
+	return found, nil
+}
+
+// enterFound enters the copies of a survey of which the catalog has lost some or all events.
+func (t *Tier) enterFound(ctx context.Context, id catalog.Partition, found *inventory.Survey) error {
+	started := map[catalog.SegmentID]bool{}
+	err := t.feed.View(id, func(copies *catalog.Copies) {
+		for one := range copies.All {
+			started[one.ID] = one.State == catalog.CopyStarted
+		}
+	})
+	if err != nil {
+		return err
+	}
+	var unfinished []catalog.Span
+	for _, s := range found.Copies {
+		if started[s.ID] {
+			unfinished = append(unfinished, catalog.Span{Segment: s})
+		}
+	}
+	return t.enter(ctx, id, found.Copies, unfinished)
+}
+
 // enter makes the copies of some spans finished. It also adds those of the others that the catalog lacks, so that they expire.
 func (t *Tier) enter(ctx context.Context, id catalog.Partition, all []*catalog.Segment, spans []catalog.Span) error {
 	needed := map[*catalog.Segment]bool{}
@@ -89,7 +122,7 @@ func (t *Tier) importPartition(ctx context.Context, task *task, id catalog.Parti
 	if name, exists := t.Metadata.Image().TopicName(id.TopicID); exists {
 		return outcome, fmt.Errorf("the topic exists, as %s", name)
 	}
-	found, err := t.survey(ctx, task.reader, id, task.Names)
+	found, err := t.surveyFor(ctx, task, id)
 	if err != nil {
 		return outcome, err
 	}
@@ -127,7 +160,7 @@ func (t *Tier) revivePartition(ctx context.Context, task *task, id catalog.Parti
 		return outcome, err
 	}
 	defer p.starting.end()
-	found, err := t.survey(ctx, task.reader, id, task.Names)
+	found, err := t.surveyFor(ctx, task, id)
 	if err != nil {
 		return outcome, err
 	}

@@ -19,9 +19,15 @@ import (
 // after the last copy. That needs no note on any disk: after a crash on the way, the next leader finds the same state.
 
 // Holds reports whether a new leader has to wait. Both cases begin with a gap in the leader epochs, or with a lost folder.
-func (t *Tier) Holds(log *commitlog.Log, epoch cluster.LeaderEpoch) bool {
-	holds := t.mayLackCopied(log) && (log.LostFolder() && epoch > 0 || epoch.FollowsGap(0)) || len(commitlog.Restorer{Log: log}.Undecided()) > 0
-	return holds && !log.TopicID().IsZero()
+// unclean.go has a third.
+func (t *Tier) Holds(log *commitlog.Log, epoch cluster.LeaderEpoch, unclean bool) bool {
+	if log.TopicID().IsZero() {
+		return false
+	}
+	unclean = unclean && t.mayBeCopied(log)
+	t.noteElection(log, unclean)
+	interrupted := (log.LostFolder() && epoch > 0) || epoch.FollowsGap(0)
+	return unclean || (interrupted && t.mayLackCopied(log)) || len(commitlog.Restorer{Log: log}.Undecided()) > 0
 }
 
 // Wake makes the tier look at the replicas now.
@@ -29,11 +35,13 @@ func (t *Tier) Wake() { t.loaded.Wake() }
 
 func isEmpty(log *commitlog.Log) bool { return log.StartOffset() == log.EndOffset() }
 
+func (t *Tier) mayBeCopied(log *commitlog.Log) bool {
+	image := t.Metadata.Image()
+	return log.Config().Tiered && (!image.Complete() || image.Topic(feed.Topic) != nil)
+}
+
 func (t *Tier) mayLackCopied(log *commitlog.Log) bool {
-	if !isEmpty(log) || !log.Config().Tiered {
-		return false
-	}
-	if image := t.Metadata.Image(); image.Complete() && image.Topic(feed.Topic) == nil {
+	if !isEmpty(log) || !t.mayBeCopied(log) {
 		return false
 	}
 	p := t.partitionOf(log)
@@ -59,7 +67,7 @@ func (t *Tier) scheduleResumes(all []*partition) (waiting bool) {
 		}
 		switch epoch, held := t.Replicas.Held(p.log); {
 		case !held:
-		case !t.mayLackCopied(p.log):
+		case !t.keepsWaiting(p, current) && !t.mayLackCopied(p.log):
 			note(&p.resuming.failure, t.Replicas.Release(p.log, epoch, nil), t.Runner.Now())
 		case current:
 			t.resumeWork.offer(&p.resuming)
@@ -73,26 +81,35 @@ func (t *Tier) scheduleResumes(all []*partition) (waiting bool) {
 // resume lets a held leader continue after its last copy.
 func (t *Tier) resume(ctx context.Context, p *partition) error {
 	epoch, held := t.Replicas.Held(p.log)
-	if !held || !isEmpty(p.log) {
+	if !held {
 		return nil
 	}
 	reader := t.newInventory()
-	if p.log.LostFolder() {
-		found, err := t.survey(ctx, reader, p.id, []string{p.id.Topic})
-		if err == nil {
-			err = t.enter(ctx, p.id, found.Copies, nil)
-		}
-		if err != nil && !errors.Is(err, objectstore.ErrDenied) { // without the permission to list, the catalog has to do
-			return err
-		}
+	behind, err := t.mayEndEarly(ctx, reader, p)
+	if err != nil {
+		return err
 	}
-	start, after, err := t.continuation(ctx, reader, p, epoch)
+	if !behind {
+		return t.Replicas.Release(p.log, epoch, nil)
+	}
+	marker, err := reader.Marker(ctx, p.id)
+	if err != nil {
+		return err
+	}
+	start, after, err := t.continuation(ctx, reader, p, epoch, marker.LogStart)
+	if err != nil {
+		return err
+	}
+	uncopied, err := t.uncopied(p.log)
 	if err != nil {
 		return err
 	}
 	return t.Replicas.Release(p.log, epoch, func() error {
-		if !isEmpty(p.log) || max(start, after.Next()) <= p.log.EndOffset() {
+		if max(start, after.Next()) <= p.log.EndOffset() {
 			return nil
+		}
+		if err := p.log.BeforeTruncation(max(uncopied, marker.LogStart), p.log.HighWatermark(), epoch); err != nil { // keeps records that no copy has
+			return err
 		}
 		p.resuming.logger.Warn("leading after the last copy in tiered storage", "logStart", start, "logEnd", max(start, after.Next()),
 			"abortedTransactions", after.OpenTransactions())
@@ -100,16 +117,34 @@ func (t *Tier) resume(ctx context.Context, p *partition) error {
 	})
 }
 
-// continuation returns where an empty log is to start, and what it needs of its last copy. Without one, that is zero.
-func (t *Tier) continuation(
-	ctx context.Context, reader *inventory.Reader, p *partition, epoch cluster.LeaderEpoch,
-) (start cluster.Offset, after commitlog.Beginning, err error) {
-	marker, err := reader.Marker(ctx, p.id)
-	if err != nil {
-		return 0, after, err
+// mayEndEarly reports whether a held leader's log may end before its copies. The catalog then lists them.
+func (t *Tier) mayEndEarly(ctx context.Context, reader *inventory.Reader, p *partition) (bool, error) {
+	empty := isEmpty(p.log)
+	if empty && p.log.LostFolder() {
+		found, err := t.survey(ctx, reader, p.id, []string{p.id.Topic})
+		switch {
+		case errors.Is(err, objectstore.ErrDenied): // without the permission to list, the catalog has to do
+			return true, nil
+		case err != nil:
+			return false, err
+		case found.Short != nil:
+			return false, fmt.Errorf("%w; deleting the marker gives them up", found.Short)
+		}
+		return true, t.enterFound(ctx, p.id, found)
 	}
+	if left, waits := t.waitsForStore(p.log); waits {
+		behind, err := t.catchUpCatalog(ctx, reader, p, left)
+		return behind || empty, err
+	}
+	return empty, nil
+}
+
+// continuation returns where a log is to start, and what it needs of its last copy. Without one, that is zero.
+func (t *Tier) continuation(
+	ctx context.Context, reader *inventory.Reader, p *partition, epoch cluster.LeaderEpoch, deletedBelow cluster.Offset,
+) (start cluster.Offset, after commitlog.Beginning, err error) {
 	var listed inventory.Survey
-	start = max(marker.LogStart, p.log.StartOffset())
+	start = max(deletedBelow, p.log.StartOffset())
 	err = t.feed.View(p.id, func(copies *catalog.Copies) {
 		if head, deleted := copies.Head(); deleted {
 			start = max(start, head.Next())

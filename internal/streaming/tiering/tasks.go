@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/platform/objectstore"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/tiering/archive"
@@ -80,7 +81,7 @@ func (t *Tier) taskFor(order cluster.TierTask) *task {
 		defer cancel()
 		defer t.tasks.forget(one)
 		t.Runner.Go(func(context.Context) {
-			if err := t.run(ctx, one); err != nil {
+			if err := t.run(objectstore.Patient(ctx), one); err != nil {
 				one.result.Error = err.Error()
 			}
 			one.result.Done, one.result.Segments = true, one.reader.Segments.Load()

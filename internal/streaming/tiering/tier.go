@@ -26,6 +26,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"understudy/internal/platform/objectstore"
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
@@ -93,6 +94,7 @@ type Tier struct {
 	markWork, auditWork, resumeWork pool
 	tasks                           tasks
 	identity                        atomic.Pointer[identity]
+	storeSeen                       atomic.Pointer[time.Time] // see mount.go
 	createTopic                     func(done func(error))
 	loaded                          queue.Signal
 	creation                        atomic.Pointer[failure] // of __remote_log_metadata
@@ -100,7 +102,8 @@ type Tier struct {
 	mu         sync.Mutex
 	partitions map[*commitlog.Log]*partition
 	deletions  []*deletion
-	atStart    map[*commitlog.Log]bool // the logs that were on the disks, except those that have been seen untiered
+	atStart    map[*commitlog.Log]bool      // the logs that were on the disks, except those that have been seen untiered
+	unclean    map[*commitlog.Log]time.Time // see waitsForStore
 }
 
 // partition is a replica of a tiered topic.
@@ -147,7 +150,7 @@ func New(config Config, b Broker) *Tier {
 	})
 	t.reader = remote.New(remote.Config{Archive: b.Archive, Find: t.find, Runner: b.Runner, Memory: config.Memory, OnDownload: t.downloaded})
 	t.loadDeletions()
-	t.atStart = map[*commitlog.Log]bool{}
+	t.atStart, t.unclean = map[*commitlog.Log]bool{}, map[*commitlog.Log]time.Time{}
 	for _, log := range b.Logs.All() {
 		t.atStart[log] = true
 	}
@@ -254,6 +257,7 @@ func (t *Tier) discover(ctx context.Context) (all []*partition) {
 	for log, p := range gone {
 		p.stop()
 		delete(t.partitions, log)
+		delete(t.unclean, log)
 		delete(t.atStart, log)
 	}
 	return all
@@ -262,6 +266,7 @@ func (t *Tier) discover(ctx context.Context) (all []*partition) {
 func (t *Tier) newPartition(ctx context.Context, log *commitlog.Log) *partition {
 	p := &partition{log: log, id: idOf(log), since: t.Runner.Now(), audited: cluster.NoOffset}
 	p.running, p.stop = context.WithCancel(ctx)
+	patient := objectstore.Patient(p.running)
 	logger := t.Logger.With("topic", p.id.Topic, "partition", p.id.Index)
 	p.copying.init("copy a segment", logger, func(context.Context) (bool, error) { return t.copyNext(p.running, p) })
 	p.expiring.init("delete remote segments", logger, func(context.Context) (bool, error) { return t.expire(p.running, p) })
@@ -269,8 +274,8 @@ func (t *Tier) newPartition(ctx context.Context, log *commitlog.Log) *partition 
 	p.marking.init("use the store", logger, func(context.Context) (bool, error) {
 		return false, cmp.Or(t.followLowerStart(p), t.keepMarker(p.running, p))
 	})
-	p.auditing.init(cluster.TierToAudit, logger, func(context.Context) (bool, error) { return false, t.audit(p.running, p) })
-	p.resuming.init(cluster.TierToResume, logger, func(context.Context) (bool, error) { return false, t.resume(p.running, p) })
+	p.auditing.init(cluster.TierToAudit, logger, func(context.Context) (bool, error) { return false, t.audit(patient, p) })
+	p.resuming.init(cluster.TierToResume, logger, func(context.Context) (bool, error) { return false, t.resume(patient, p) })
 	return p
 }
 

@@ -32,6 +32,7 @@ The records stay where they are in the store. The command can be repeated.`,
 	}
 	restore.Flags().BoolVar(&r.dry, "dry-run", false, "only show the plan")
 	restore.Flags().BoolVar(&r.undelete, "undelete", false, "also bring back records that retention or kafka-delete-records has deleted")
+	restore.Flags().BoolVar(&r.force, "force", false, "also restore if the store does not list the last copies, and give those up")
 	restore.Flags().StringVar(&r.as, "as", "", "another name for the topic")
 	restore.Flags().Int16Var(&r.replicas, "replicas", 0, "the replicas of each partition; by default as before, as far as there are brokers")
 
@@ -128,7 +129,7 @@ func checkUpToDate(ctx context.Context, s *session, words []string) error {
 	state, stored, err := storedTopics(ctx, s, nil)
 	for _, t := range stored {
 		live := topicWithID(state, t.ID)
-		if t.Ours || t.Segments == 0 || live == nil || len(words) > 0 && !slices.Contains(words, live.Name) {
+		if t.Ours || (t.Segments == 0 && t.Owner == "") || live == nil || (len(words) > 0 && !slices.Contains(words, live.Name)) {
 			continue
 		}
 		r, err := new(restoreOptions).choose(s, state, stored, t.ID)

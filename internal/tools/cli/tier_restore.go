@@ -22,9 +22,9 @@ import (
 const restoreGrace = 24 * time.Hour
 
 type restoreOptions struct {
-	dry, undelete bool
-	as            string
-	replicas      int16
+	dry, undelete, force bool
+	as                   string
+	replicas             int16
 }
 
 // restoration is the restore of one topic, and its report.
@@ -127,7 +127,7 @@ func (o *restoreOptions) choose(s *session, state *admin.ClusterState, stored []
 }
 
 func (r *restoration) task(action cluster.TierAction, partitions []int32, dry bool) cluster.TierTask {
-	return cluster.TierTask{Action: action, DryRun: dry, Names: r.stored.Names, TopicID: r.id, Partitions: partitions, Undelete: r.undelete}
+	return cluster.TierTask{Action: action, DryRun: dry, Names: r.stored.Names, TopicID: r.id, Partitions: partitions, Undelete: r.undelete, Force: r.force}
 }
 
 // create restores a topic that the cluster lacks. Clients see nothing of it before all its copies are in the catalog.

@@ -47,7 +47,8 @@ type Archive interface {
 	Delete(ctx context.Context, s catalog.Segment) error
 	// Check returns an error unless the store is reachable, accepts the keys, and has the bucket. It writes nothing.
 	Check(ctx context.Context) error
-	// Verify returns an error unless all objects of a copy can be read to their ends. It downloads only a few bytes.
+	// Verify returns an error unless all objects of a copy have their sizes, and a storage class that can be read. It
+	// downloads only the manifest: any read of the others would keep them out of the cheaper classes.
 	Verify(ctx context.Context, s catalog.Segment) error
 	// Markers says whose the copies are.
 	Markers() Markers

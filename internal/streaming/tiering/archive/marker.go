@@ -2,11 +2,13 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"time"
 
 	"understudy/internal/platform/objectstore"
@@ -37,6 +39,25 @@ type Marker struct {
 	Topic     cluster.TopicShape `json:"topic"`
 	LogStart  cluster.Offset     `json:"log_start"`
 	Undo      Undo               `json:"undo,omitzero"`
+	Reach     Reach              `json:"reach,omitzero"`
+}
+
+// Reach describes a copy that was finished. It is a witness against a listing that ends early. Further copies can exist:
+// the marker is written after them, and not by Apache's brokers.
+type Reach struct {
+	First cluster.Offset      `json:"first"`
+	Next  cluster.Offset      `json:"next"`
+	Epoch cluster.LeaderEpoch `json:"epoch"` // of its last record
+}
+
+// ReachOf describes a copy.
+func ReachOf(s *catalog.Segment) Reach {
+	return Reach{cluster.Offset(s.First), s.Next(), s.LastEpoch()}
+}
+
+// Exceeds orders copies as catalog.Further does.
+func (r Reach) Exceeds(other Reach) bool {
+	return cmp.Or(cmp.Compare(r.Epoch, other.Epoch), cmp.Compare(r.Next, other.Next)) > 0
 }
 
 // Undo says that the last move of the log start was backwards.
@@ -76,6 +97,9 @@ func (m Markers) key(p catalog.Partition) string {
 // Read returns a partition's marker. For none, see MayBeAbsent.
 func (m Markers) Read(ctx context.Context, p catalog.Partition) (Marker, error) {
 	text, err := m.store.Get(ctx, m.key(p), markerBytesMax)
+	if errors.Is(err, objectstore.ErrDenied) {
+		return Marker{}, cmp.Or(m.checkUnlisted(ctx, m.key(p)), err)
+	}
 	if err != nil {
 		return Marker{}, readError(m.key(p), err)
 	}
@@ -87,6 +111,21 @@ func (m Markers) Read(ctx context.Context, p catalog.Partition) (Marker, error) 
 	}
 	return marker, nil
 }
+
+// checkUnlisted keeps a denied marker from counting as absent, if the broker may list it.
+func (m Markers) checkUnlisted(ctx context.Context, key string) error {
+	keys, err := m.store.List(ctx, key)
+	if slices.Contains(keys, key) {
+		return fmt.Errorf("object %s %w", key, ErrWithheld)
+	}
+	if errors.Is(err, objectstore.ErrDenied) {
+		return nil
+	}
+	return err
+}
+
+// ErrWithheld is the error for a marker that is denied, and not absent.
+var ErrWithheld = errors.New("exists, but access is denied; check the permissions of the keys")
 
 // MayBeAbsent reports whether an error is that for a missing object. Aiven's plugin needs no permission to list, and
 // without it S3 denies such a read.

@@ -4,17 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"understudy/internal/platform/objectstore"
 	"understudy/internal/streaming/tiering/catalog"
 )
-
-// readEnd reads an object's last byte. Unlike the question for its size, that fails in an archival storage class.
-func readEnd(ctx context.Context, store objectstore.Store, key string, size int64) error {
-	if size == 0 {
-		return nil
-	}
-	return readError(key, store.ReadAt(ctx, key, make([]byte, 1), size-1))
-}
 
 func (a *aiven) Verify(ctx context.Context, s catalog.Segment) error {
 	opened, err := a.Open(ctx, s)
@@ -27,7 +18,7 @@ func (a *aiven) Verify(ctx context.Context, s catalog.Segment) error {
 			indexBytes += at.Size
 		}
 	}
-	return cmp.Or(readEnd(ctx, a.store, o.name+logSuffix, o.chunks.storedBytes()), readEnd(ctx, a.store, o.name+indexesSuffix, indexBytes))
+	return cmp.Or(confirm(ctx, a.store, o.name+logSuffix, o.chunks.storedBytes()), confirm(ctx, a.store, o.name+indexesSuffix, indexBytes))
 }
 
 func (a apache) Verify(ctx context.Context, s catalog.Segment) error {
@@ -36,5 +27,5 @@ func (a apache) Verify(ctx context.Context, s catalog.Segment) error {
 			return err
 		}
 	}
-	return readEnd(ctx, a.store, apacheName(s)+logSuffix, int64(s.Size))
+	return confirm(ctx, a.store, apacheName(s)+logSuffix, int64(s.Size))
 }

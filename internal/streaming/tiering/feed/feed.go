@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -101,6 +102,35 @@ func (f *Feed) View(p catalog.Partition, look func(*catalog.Copies)) error {
 		return fmt.Errorf("%w: %s", ErrLoading, s.failure.Error())
 	}
 	return ErrLoading
+}
+
+// Copied returns the partitions of existing topics that have or may have finished copies, sorted, and without the topics'
+// names. whole is false while a part of the catalog has not been read.
+func (f *Feed) Copied() (all []catalog.Partition, whole bool) {
+	image := f.Metadata.Image()
+	add := func(k key) {
+		if _, exists := image.TopicName(k.topic); exists {
+			all = append(all, catalog.Partition{TopicID: k.topic, Index: k.partition})
+		}
+	}
+	f.mu.RLock()
+	whole = len(f.shards) > 0 && image.Complete()
+	for _, s := range f.shards {
+		whole = whole && !s.currentAt.IsZero()
+		for k, copies := range s.copies {
+			if len(copies.Finished()) > 0 {
+				add(k)
+			}
+		}
+		for k := range s.dropped {
+			add(k)
+		}
+	}
+	f.mu.RUnlock()
+	slices.SortFunc(all, func(a, b catalog.Partition) int {
+		return cmp.Or(slices.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Index, b.Index))
+	})
+	return all, whole
 }
 
 func (f *Feed) shardLocked(p catalog.Partition) *shard {

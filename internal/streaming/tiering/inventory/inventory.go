@@ -4,6 +4,8 @@ package inventory
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -38,11 +40,14 @@ func (r *Reader) each(count int, do func(i int) error) error {
 	return *cmp.Or(failed.Load(), new(error))
 }
 
-// Marker returns a partition's marker, or the zero one if that is missing or damaged.
+// Marker returns a partition's marker, or the zero one if that is missing.
 func (r *Reader) Marker(ctx context.Context, p catalog.Partition) (archive.Marker, error) {
 	marker, err := r.Archive.Markers().Read(ctx, p)
-	if archive.MayBeAbsent(err) || archive.Unusable(err) {
+	switch {
+	case archive.MayBeAbsent(err):
 		err = nil
+	case errors.Is(err, archive.ErrDamaged):
+		err = fmt.Errorf("%w; put an earlier version back, or delete it to do without the log start and the end that it names", err)
 	}
 	return marker, err
 }
@@ -96,6 +101,9 @@ func (r *Reader) markedTopics(ctx context.Context, self archive.Owner) (map[clus
 	markers := make([]archive.Marker, len(marked))
 	err = r.each(len(marked), func(i int) (err error) {
 		markers[i], err = r.Marker(ctx, marked[i])
+		if errors.Is(err, archive.ErrDamaged) || errors.Is(err, archive.ErrWithheld) { // it stops only its own topic, in Survey
+			return nil
+		}
 		return err
 	})
 	topics := map[cluster.TopicID]*cluster.StoredTopic{}

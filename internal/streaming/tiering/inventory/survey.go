@@ -22,6 +22,8 @@ type Survey struct {
 	Marker   archive.Marker
 	Copies   []*catalog.Segment // the whole ones
 	Unusable []string           // why others are left out
+	// Short is not nil if the store has not listed the copy that the marker names, nor a further one.
+	Short error
 }
 
 func (s *Survey) leaveOut(one *catalog.Segment, cause error) {
@@ -62,12 +64,20 @@ func (r *Reader) Survey(ctx context.Context, p catalog.Partition, names []string
 		}
 		return err
 	})
+	reach := marker.Reach
+	reached := reach.Next <= marker.LogStart
 	for i := range found {
 		if damage[i] != nil {
+			reached = reached || cluster.Offset(found[i].First) == reach.First
 			survey.leaveOut(&found[i], damage[i])
 		} else {
+			reached = reached || !reach.Exceeds(archive.ReachOf(&found[i]))
 			survey.Copies = append(survey.Copies, &found[i])
 		}
+	}
+	if !reached {
+		survey.Short = fmt.Errorf("its marker names copies up to offset %d, and the store does not list the last of them; "+
+			"put missing objects back, or remove the delete markers of a bucket with versions", reach.Next-1)
 	}
 	return survey, err
 }
