@@ -50,13 +50,14 @@ func (d *diskWatch) hangs(seen *Disk, interval time.Duration) bool {
 	writeFor := seen.WriteFor
 	ended := writeFor <= d.writeFor
 	slow := func(ticks int) bool { return ticks >= ticksPerTimeout && ticks < longest }
-	if slow(int(seen.LongestSync/interval)) || ended && slow(d.writeFor) {
+	if slow(int(seen.LongestSync/interval)) || (ended && slow(d.writeFor)) {
 		d.slowFor = minute
 	}
 	if ended {
 		d.longestWrite = longestWrite{}
 	}
-	if d.writeFor = writeFor; writeFor == 0 || d.hung {
+	d.writeFor = writeFor
+	if writeFor == 0 || d.hung {
 		return d.hung
 	}
 	d.noteWork(seen.Work, interval)

@@ -166,7 +166,8 @@ func (m *Monitor) follow(now time.Time, view *View) {
 // an outage of the whole network, reports come and go for a while, so each new one begins the wait again.
 func (m *Monitor) settleLinks() {
 	m.steadyFor++
-	if m.brokenFor++; len(m.view.Links) == 0 {
+	m.brokenFor++
+	if len(m.view.Links) == 0 {
 		m.brokenFor = 0
 	} else if m.steadyFor%settled == 0 {
 		m.links = m.view.Links

@@ -86,14 +86,15 @@ func (m *Monitor) watch(now time.Time, tick *Tick) {
 		notStarting := !p.heard && journal.Confirmed(m.view.Reports, p.Epoch)
 		p.stalled, p.unheard, p.near = stalled, p.silent || stalled || notStarting, witnesses < WitnessesMax
 		p.bystander = !p.near && m.view.Verdict.Of(p.Epoch) != nil
-		if p.downFor++; !p.unheard && !p.answer.Isolated {
+		p.downFor++
+		if !p.unheard && !p.answer.Isolated {
 			p.downFor = 0
 		}
 		if p.Ours && p.downFor == 0 {
 			witnesses++
 		}
 		p.answer.Unlisted = p.answer.Unlisted && !m.local.Connected
-		alarm = alarm || p.heard && !p.silent && p.nearlyOverdue(m.interval)
+		alarm = alarm || (p.heard && !p.silent && p.nearlyOverdue(m.interval))
 	}
 	for i, p := range m.peers {
 		if p.near || alarm || p.downFor > 0 || !p.open || p.reportedByOther || tick.Awaited(p.ID) || (m.ticks+i)%longest == 0 {
@@ -120,13 +121,13 @@ func (m *Monitor) ask(now time.Time, p *Peer) {
 
 // needsConnection is true after a cut, too. TCP may then wait for minutes before it sends again.
 func (p *Peer) needsConnection(now time.Time) bool {
-	return !p.open || p.silent && now.Sub(p.pingedAt) > p.outage()
+	return !p.open || (p.silent && now.Sub(p.pingedAt) > p.outage())
 }
 
 // dial reports whether it has begun an attempt.
 func (m *Monitor) dial(now time.Time, p *Peer, urgent bool) bool {
 	pause := settled * m.interval
-	if p.dialling || !urgent && now.Sub(p.dialledAt) < pause-m.interval {
+	if p.dialling || (!urgent && now.Sub(p.dialledAt) < pause-m.interval) {
 		return false
 	}
 	p.dialling, p.dialledAt = true, now
@@ -152,7 +153,8 @@ func (m *Monitor) hears(p *Peer) bool { return p.heard && !p.unheard && !p.nearl
 // Dialled notes a new connection, and whether the brokers' user has its right there. If it returns true, the connection
 // replaces the peer's, and needs a ping.
 func (m *Monitor) Dialled(now time.Time, p *Peer, allowed bool) (keep bool) {
-	if p.dialling, p.patience = false, 0; allowed {
+	p.dialling, p.patience = false, 0
+	if allowed {
 		m.provenFor = settled
 	}
 	if keep = !p.gone && p.needsConnection(now); keep {
@@ -165,7 +167,8 @@ func (m *Monitor) Dialled(now time.Time, p *Peer, allowed bool) (keep bool) {
 // DialFailed ends an attempt. A slow one has reached the peer, and had too little time for the handshake. One that this
 // process has closed is not held against the peer.
 func (m *Monitor) DialFailed(d Dial, slow, closedHere bool) {
-	if d.dialling, d.patience = false, 0; slow {
+	d.dialling, d.patience = false, 0
+	if slow {
 		d.patience = min(2*d.Timeout, minute/2*m.interval)
 	}
 	if !d.open {
@@ -176,7 +179,8 @@ func (m *Monitor) DialFailed(d Dial, slow, closedHere bool) {
 // Failed notes the end of the peer's connection.
 func (p *Peer) Failed(closedHere bool) {
 	p.open, p.pinging = false, false
-	if p.failed(); closedHere {
+	p.failed()
+	if closedHere {
 		p.excuse()
 	}
 }
@@ -184,7 +188,8 @@ func (p *Peer) Failed(closedHere bool) {
 // Answered ends a ping.
 func (p *Peer) Answered(now time.Time, answer Answer) {
 	p.answered(p.dialledAt, now)
-	if p.pinging, p.answer = false, answer; answer.Listed {
+	p.pinging, p.answer = false, answer
+	if answer.Listed {
 		p.listedAt = p.pingedAt
 	}
 }

@@ -25,14 +25,15 @@ func (m *Monitor) reportPeers(now time.Time) (reports []journal.Silence) {
 	votes := len(m.peers) <= WitnessesMax || 2*m.evidence.prompt >= len(m.peers)
 	for i, p := range m.peers {
 		unexplained := (p.stalled || p.downFor >= ticksPerTimeout) && m.view.Verdict.Of(p.Epoch) == nil
-		concerned := p.downFor > 0 && (i < WitnessesMax || p.reported && p.near || votes && (p.near || unexplained))
+		concerned := p.downFor > 0 && (i < WitnessesMax || (p.reported && p.near) || (votes && (p.near || unexplained)))
 		report := journal.Silence{Witness: m.self, Broker: p.ID, BrokerEpoch: p.Epoch, Since: now}
 		if p.silent {
 			report.Since = p.since
 		}
-		report.Follower = !p.near || !votes && !slices.ContainsFunc(m.reports, report.Same)
+		report.Follower = !p.near || (!votes && !slices.ContainsFunc(m.reports, report.Same))
 		before := p.reported
-		if p.reported = concerned && (before || !p.heard || m.mayReport(now, p.Epoch)); p.reported {
+		p.reported = concerned && (before || !p.heard || m.mayReport(now, p.Epoch))
+		if p.reported {
 			reports = append(reports, report)
 		}
 		switch {
@@ -61,7 +62,7 @@ func (m *Monitor) mayReport(now time.Time, epoch cluster.BrokerEpoch) bool {
 func (m *Monitor) reportDisk(now time.Time, disk *Disk) []journal.Silence {
 	at := slices.IndexFunc(m.reports, func(r journal.Silence) bool { return r.Broker == m.self && !r.Follower })
 	hungBefore := at >= 0 && m.reports[at].Full == ""
-	mayFailOver := hungBefore || disk.WriteFor >= settled-2 && m.mayReport(now, m.local.Epoch)
+	mayFailOver := hungBefore || (disk.WriteFor >= settled-2 && m.mayReport(now, m.local.Epoch))
 	hung := m.disk.hangs(disk, m.interval) && mayFailOver
 	report := journal.Silence{Witness: m.self, Broker: m.self, BrokerEpoch: m.local.Epoch, Since: now, Directory: disk.FullDirectory, Full: disk.Full}
 	if hung {
@@ -85,7 +86,8 @@ func (m *Monitor) reportDisk(now time.Time, disk *Disk) []journal.Silence {
 // end when a witness stops. A broker with a closed port could then join the ISRs, because it can still dial out, and be left
 // as their only member. Peers that do not report it for long send no pings.
 func (m *Monitor) confirmation(now time.Time) []journal.Silence {
-	if m.unreportedFor++; len(m.peers) == 0 || m.view.Reported(m.local.Epoch) {
+	m.unreportedFor++
+	if len(m.peers) == 0 || m.view.Reported(m.local.Epoch) {
 		m.unreportedFor = 0
 	}
 	if found := m.view.Verdict.Of(m.local.Epoch); found != nil && found.Cause() == journal.Silent {

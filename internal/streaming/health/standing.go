@@ -67,14 +67,16 @@ func (m *Monitor) weigh(now time.Time) {
 	e := evidence{connected: m.local.Connected, peers: len(m.peers), listedAt: now}
 	for _, p := range m.peers {
 		if p.unheard {
-			if e.silent++; m.view.Verdict.Of(p.Epoch) != nil {
+			e.silent++
+			if m.view.Verdict.Of(p.Epoch) != nil {
 				e.reported++
 			}
 		} else if p.near && p.listedAt.Before(e.listedAt) {
 			e.listedAt = p.listedAt
 		}
 		if m.hears(p) {
-			if e.prompt++; !p.answer.Isolated && !p.answer.DiskHung {
+			e.prompt++
+			if !p.answer.Isolated && !p.answer.DiskHung {
 				e.working++
 			}
 		}
@@ -120,7 +122,8 @@ func (m *Monitor) conclude() {
 		}
 	}
 	for _, p := range m.peers {
-		if status.Lease, status.RoundTrip = m.timeout, max(status.RoundTrip, p.usual); p.unheard {
+		status.Lease, status.RoundTrip = m.timeout, max(status.RoundTrip, p.usual)
+		if p.unheard {
 			status.Silent = append(status.Silent, p.ID)
 		}
 		if !m.links.Hears(m.local.Controller, p.ID) {
@@ -129,8 +132,8 @@ func (m *Monitor) conclude() {
 	}
 	// Peers that have just woken answer sooner, and must not report a broker whose ensemble was frozen with them.
 	// After a cut, their pings can arrive a second before its own do. Its verdict must not end in between.
-	cut := status.Standing == cluster.Isolated && !e.connected || found != nil && found.Cause() == journal.Silent
-	m.pong = Answer{Isolated: cut && e.hearsNobody() || m.oneWayFor >= ticksPerTimeout, DiskHung: m.disk.hung}
+	cut := (status.Standing == cluster.Isolated && !e.connected) || (found != nil && found.Cause() == journal.Silent)
+	m.pong = Answer{Isolated: (cut && e.hearsNobody()) || m.oneWayFor >= ticksPerTimeout, DiskHung: m.disk.hung}
 	if status.Standing != m.standing && max(status.Standing, m.standing) >= cluster.Isolated {
 		m.note(warning, "standing in the cluster changed", "from", m.standing, "to", status.Standing)
 	}
@@ -141,9 +144,9 @@ func (m *Monitor) conclude() {
 // answer is enough: on a busy machine, a silence is reported only after seconds.
 func (m *Monitor) contested() bool {
 	cut := slices.DeleteFunc(slices.Clone(m.peers), func(p *Peer) bool {
-		return m.view.Verdict.Of(p.Epoch) != nil || m.hears(p) && p.waited < m.timeout && m.view.Links.Hears(p.ID, m.self)
+		return m.view.Verdict.Of(p.Epoch) != nil || (m.hears(p) && p.waited < m.timeout && m.view.Links.Hears(p.ID, m.self))
 	})
-	return len(cut) > 1 || len(cut) == 1 && len(m.peers) > 1 && cut[0].ID == m.local.Controller
+	return len(cut) > 1 || (len(cut) == 1 && len(m.peers) > 1 && cut[0].ID == m.local.Controller)
 }
 
 // staysExcluded reports whether the cause of this broker's exclusion lasts. The verdict also ends when too few other

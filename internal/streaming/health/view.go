@@ -87,7 +87,8 @@ func verdictOn(brokers []cluster.Broker, reports []journal.Silence) journal.Verd
 			silent, failed = append(silent, found), append(failed, found)
 		case disk != nil:
 			found = journal.UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory, Replicas: disk.Full}
-			if found.Full = disk.Full != ""; found.Full {
+			found.Full = disk.Full != ""
+			if found.Full {
 				full = append(full, found)
 			} else {
 				failed = append(failed, found)
