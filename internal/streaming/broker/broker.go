@@ -601,10 +601,7 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 	}
 	started := time.Now()
 	if b.config.ControlledShutdown && b.server != nil {
-		handing, cancel := b.whileEnsembleAnswers(ctx)
-		b.controlledShutdown(handing)
-		b.linger(handing)
-		cancel()
+		b.handOver(ctx)
 	}
 	err := b.teardown(ctx)
 	b.logger.Info("broker stopped", "took", time.Since(started).Round(time.Millisecond))
@@ -625,13 +622,10 @@ func (b *Broker) linger(ctx context.Context) {
 	if b.alone(b.metadata.Image()) || b.controller == nil {
 		return
 	}
-	announcing, cancel := context.WithTimeout(ctx, announceMaxWait)
+	announcing, cancel := b.runner.WithTimeout(ctx, announceMaxWait)
 	b.controller.AwaitAnswers(announcing)
 	cancel()
-	select {
-	case <-time.After(lingerTime):
-	case <-ctx.Done():
-	}
+	background.Sleep(ctx, b.runner, lingerTime)
 }
 
 // teardown stops everything that Start had started, in the reverse of the order that peers expect.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
@@ -28,6 +28,14 @@ const replacedCheckInterval = time.Second
 
 var errReplaced = errors.New("other brokers have taken over")
 
+// handOver is the part of a stop in which the broker still serves.
+func (b *Broker) handOver(ctx context.Context) {
+	ctx, cancel := b.whileEnsembleAnswers(ctx)
+	defer cancel()
+	b.controlledShutdown(ctx)
+	b.linger(ctx)
+}
+
 // controlledShutdown asks the controller to move leaders away from this broker, as often as
 // configured. It stops early if ctx ends, or if no other broker can lead. The controller then
 // learns from the closed connections that this broker has stopped.
@@ -43,7 +51,11 @@ func (b *Broker) controlledShutdown(ctx context.Context) {
 			b.logger.Info("controlled shutdown succeeded")
 			return
 		}
-		hopeless := func(now *metadata.Image) bool { return b.alone(now) || err == nil && b.noOtherLeader(now, remaining) }
+		// A new controller is asked even if it is this broker: it removes the dead ones from the ISRs first.
+		newController := func(now *metadata.Image) bool { return err != nil && now.ControllerEpoch() != image.ControllerEpoch() }
+		hopeless := func(now *metadata.Image) bool {
+			return (b.alone(now) && !newController(now)) || (err == nil && b.noOtherLeader(now, remaining))
+		}
 		last := attempt >= b.config.ControlledShutdownMaxRetries || hopeless(b.metadata.Image()) || ctx.Err() != nil
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
@@ -52,11 +64,8 @@ func (b *Broker) controlledShutdown(ctx context.Context) {
 		if last {
 			return
 		}
-		waiting, cancel := context.WithTimeout(ctx, b.config.ControlledShutdownRetryBackoff)
-		_, _ = b.metadata.WaitFor(waiting, func(now *metadata.Image) bool {
-			// The controller that did not answer has been replaced. Ask the new one immediately.
-			return err != nil && now.ControllerEpoch() != image.ControllerEpoch() || hopeless(now)
-		})
+		waiting, cancel := b.runner.WithTimeout(ctx, b.config.ControlledShutdownRetryBackoff)
+		b.metadata.Await(waiting, b.runner, func(now *metadata.Image) bool { return newController(now) || hopeless(now) })
 		cancel()
 		if ctx.Err() != nil || hopeless(b.metadata.Image()) {
 			return
@@ -70,9 +79,9 @@ const successorWaitMax = 2 * time.Second
 // awaitSuccessors gives running followers time to join the ISRs that have only this broker. After the first
 // ControlledShutdown, a controller refuses every ISR with this broker in it.
 func (b *Broker) awaitSuccessors(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, min(successorWaitMax, b.config.ControlledShutdownRetryBackoff))
+	ctx, cancel := b.runner.WithTimeout(ctx, min(successorWaitMax, b.config.ControlledShutdownRetryBackoff))
 	defer cancel()
-	_, _ = b.metadata.WaitFor(ctx, func(image *metadata.Image) bool { return b.noOtherLeader(image, b.ledAlone(image)) })
+	b.metadata.Await(ctx, b.runner, func(image *metadata.Image) bool { return b.noOtherLeader(image, b.ledAlone(image)) })
 }
 
 // ledAlone returns the partitions that this broker leads as the only member of the ISR.
@@ -91,16 +100,14 @@ func (b *Broker) ledAlone(image *metadata.Image) (alone []cluster.TopicPartition
 // over. The controller's answer may never reach such a broker.
 func (b *Broker) untilReplaced(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	go func() {
+	b.runner.Do(func() {
 		for b.replicas.Standing() != cluster.Excluded || !b.replaced(ctx) {
-			select {
-			case <-ctx.Done():
+			if !background.Sleep(ctx, b.runner, replacedCheckInterval) {
 				return
-			case <-time.After(replacedCheckInterval):
 			}
 		}
 		cancel(errReplaced)
-	}()
+	})
 	return ctx, func() { cancel(nil) }
 }
 
@@ -120,25 +127,18 @@ func (b *Broker) whileEnsembleAnswers(ctx context.Context) (context.Context, con
 	if b.session.Client() == nil {
 		return ctx, func() { cancel(nil) }
 	}
-	go func() {
-		ticker := time.NewTicker(ensembleAbsenceMax / 20)
-		defer ticker.Stop()
-		seen := time.Now()
-		for {
-			select {
-			case <-ctx.Done():
+	b.runner.Do(func() {
+		for seen := b.runner.Now(); background.Sleep(ctx, b.runner, ensembleAbsenceMax/20); {
+			now := b.runner.Now()
+			if b.hasEnsemble() {
+				seen = now
+			} else if now.Sub(seen) >= ensembleAbsenceMax {
+				cancel(errEnsembleGone)
 				return
-			case now := <-ticker.C:
-				if b.session.Client().State() == zkclient.Connected {
-					seen = now
-				} else if now.Sub(seen) >= ensembleAbsenceMax {
-					cancel(errEnsembleGone)
-					return
-				}
-				b.replicas.SetEnding(now.Sub(seen) >= ensembleAbsenceMax/2)
 			}
+			b.replicas.SetEnding(now.Sub(seen) >= ensembleAbsenceMax/2)
 		}
-	}()
+	})
 	return ctx, func() { cancel(nil) }
 }
 
@@ -164,10 +164,10 @@ func (b *Broker) alone(image *metadata.Image) bool {
 // requestShutdown sends one ControlledShutdown, and returns the partitions that this broker still
 // leads.
 func (b *Broker) requestShutdown(ctx context.Context) (remaining []cluster.TopicPartition, err error) {
-	ctx, cancel := context.WithTimeout(ctx, b.config.ControllerSocketTimeout)
+	ctx, cancel := b.runner.WithTimeout(ctx, b.config.ControllerSocketTimeout)
 	defer cancel()
 	request := &kmsg.ControlledShutdownRequest{Version: 3, BrokerID: int32(b.id), BrokerEpoch: int64(b.Epoch())}
-	response, err := b.peers.AskController(ctx, request)
+	response, err := b.outside.Network.AskController(ctx, request)
 	if err != nil {
 		return nil, err
 	}

@@ -91,6 +91,9 @@ func (l slowLog) Read(tp cluster.TopicPartition, from cluster.Offset, maxBytes i
 	return l.Log.Read(tp, from, maxBytes, buffer)
 }
 
+// HandOver is the controlled shutdown of a server. A loop calls it.
+func (s *Stepped) HandOver(ctx context.Context) { s.broker.handOver(ctx) }
+
 // Epoch is Broker.Epoch.
 func (s *Stepped) Epoch() cluster.BrokerEpoch { return s.broker.Epoch() }
 
