@@ -183,8 +183,8 @@ type Broker struct {
 	// UnassignedLogs are the logs with records that the broker had at its start, of partitions that were
 	// assigned to other brokers only, or that the ensemble had forgotten.
 	UnassignedLogs []UnassignedLog
-	// LacksRecords is set if, at the broker's start, a partition without other replicas had lost its folder or
-	// committed records.
+	// LacksRecords is set if, at the broker's start, a partition had lost its folder with a disk, or one without other
+	// replicas had lost its folder or committed records.
 	LacksRecords bool
 }
 

@@ -157,7 +157,7 @@ func (e logEnd) contradicts(other logEnd, otherInSync bool) bool {
 		return false
 	}
 	there := other.tail.EpochAt(e.tail.Committed - 1)
-	return short || other.tail.Committed <= e.tail.Committed && there != cluster.NoLeaderEpoch && there != epoch
+	return short || (other.tail.Committed <= e.tail.Committed && there != cluster.NoLeaderEpoch && there != epoch)
 }
 
 // passedOver reports whether this log has led a later epoch than another one has, and began it without the rest of that log.
@@ -183,8 +183,8 @@ func (p *partition) vouchesFor(id, furthest cluster.BrokerID) bool {
 // without records.
 func (p *partition) seemsCurrent(id, furthest cluster.BrokerID) bool {
 	end, further := p.inquiry.ends[id], p.inquiry.ends[furthest]
-	return p.vouchesFor(id, furthest) || p.wholeMember(id) && !end.behind && end.epoch == further.epoch &&
-		further.tail.Committed > 0 && further.tail.Committed <= end.offset
+	return p.vouchesFor(id, furthest) || (p.wholeMember(id) && !end.behind && end.epoch == further.epoch &&
+		further.tail.Committed > 0 && further.tail.Committed <= end.offset)
 }
 
 // deletedBelow returns an offset that no acknowledged DeleteRecords has exceeded. Every member of the ISR has saved
@@ -265,7 +265,7 @@ func (q *inquiry) preferred(a, b cluster.BrokerID) int {
 // one says only whether its process has led.
 func (q *inquiry) equal(a, b cluster.BrokerID) bool {
 	one, other := q.ends[a], q.ends[b]
-	return q.preferred(a, b) == 0 || one.offset == 0 && other.offset == 0 && one.lost == other.lost && one.behind == other.behind
+	return q.preferred(a, b) == 0 || (one.offset == 0 && other.offset == 0 && one.lost == other.lost && one.behind == other.behind)
 }
 
 func falseFirst(a, b bool) int {
@@ -334,7 +334,7 @@ const longWait = 6
 
 // isAsked reports whether a replica runs, and is understudy's or in the ISR.
 func (q *inquiries) isAsked(p *partition, id cluster.BrokerID) bool {
-	return q.canBeAsked(p, id) || q.online(p.tp)(id) && slices.Contains(p.state.ISR, id)
+	return q.canBeAsked(p, id) || (q.online(p.tp)(id) && slices.Contains(p.state.ISR, id))
 }
 
 func (q *inquiry) lacksAnswer(id cluster.BrokerID) bool {
@@ -345,7 +345,7 @@ func (q *inquiry) lacksAnswer(id cluster.BrokerID) bool {
 func (q *inquiry) knows(b *broker) bool {
 	end, ended := q.ends[b.ID]
 	begin, begun := q.begins[b.ID]
-	return ended && end.broker == b.Epoch && (!b.Ours || begun && begin.broker == b.Epoch)
+	return ended && end.broker == b.Epoch && (!b.Ours || (begun && begin.broker == b.Epoch))
 }
 
 // askLogs returns the request for one question: latestTimestamp, or a timestamp of package cluster. Each needs a request
@@ -475,7 +475,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		default:
 			candidates = append(candidates, id)
 			whole = whole || p.wholeMember(id)
-			emptied = emptied || member && p.inquiry.ends[id].lostFolder()
+			emptied = emptied || (member && p.inquiry.ends[id].lostFolder())
 		}
 	}
 	if len(candidates) == 0 {
@@ -485,7 +485,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 	slices.SortStableFunc(candidates, p.inquiry.preferred)
 	candidates = p.withoutUnrepairable(candidates)
 	intact, committed := slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return q.intact(p, id) }), p.state.Eligible.MinEnd
-	p.inquiry.certain = intact || committed > 0 && p.inquiry.ends[candidates[0]].offset >= committed && q.epochFloor() == 0
+	p.inquiry.certain = intact || (committed > 0 && p.inquiry.ends[candidates[0]].offset >= committed && q.epochFloor() == 0)
 	if intact {
 		if candidates = filter(candidates, p.member); q.expectsAnswer(p) { // the last leader may have more, with acks=1
 			return candidates, waitOn
@@ -546,7 +546,7 @@ func (q *inquiries) movedAway(p *partition) (to []cluster.BrokerID) {
 		}
 		for _, end := range p.inquiry.ends {
 			byEpoch := end.epoch != cluster.NoLeaderEpoch && l.Epoch != cluster.NoLeaderEpoch && end.epoch != l.Epoch
-			if byEpoch && end.epoch > l.Epoch || !byEpoch && end.offset >= l.End {
+			if (byEpoch && end.epoch > l.Epoch) || (!byEpoch && end.offset >= l.End) {
 				return false
 			}
 		}
@@ -576,7 +576,7 @@ func (p *partition) survives(rules topicRules) bool {
 	}
 	short := filter(p.assignment.Replicas, func(id cluster.BrokerID) bool {
 		end, answered := p.inquiry.ends[id]
-		return !answered || end.lost && end.damagedTo <= 0
+		return !answered || (end.lost && end.damagedTo <= 0)
 	})
 	kept := func(id cluster.BrokerID) bool { return p.has(id) && !slices.Contains(short, id) }
 	return slices.ContainsFunc(p.state.ISR, kept) || len(short) < minISR
@@ -657,7 +657,7 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 	survives := v == ifSurvives && p.survives(rules)
 	// min.insync.replicas proves nothing. The other copies may not have been flushed, or a cancelled move has deleted them.
 	p.inquiry.complete = survives && p.survives(topicRules{minISR: 1})
-	if survives || rules.unclean && slices.ContainsFunc(candidates, p.established) && !q.kafkaWouldWait(p) {
+	if survives || (rules.unclean && slices.ContainsFunc(candidates, p.established) && !q.kafkaWouldWait(p)) {
 		return true
 	}
 	if v == ifSurvives {
@@ -675,12 +675,13 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 }
 
 // lostOnlyPower reports whether a power failure explains what the members lack. One of them still has its
-// folder. Or several have answered and no replica has one, as in a partition's first seconds.
+// folder. Or several have answered and no replica has one, as in a partition's first seconds, and none has a new disk.
 func (q *inquiries) lostOnlyPower(p *partition) bool {
 	hasFolder := func(id cluster.BrokerID) bool { return !p.inquiry.lacksAnswer(id) && !p.inquiry.ends[id].lostFolder() }
 	answered := len(p.state.ISR) - len(filter(p.state.ISR, p.inquiry.lacksAnswer))
-	return slices.ContainsFunc(p.inquiry.members(&p.state), hasFolder) ||
-		answered > 1 && !slices.ContainsFunc(p.assignment.Replicas, hasFolder) && !q.mayBeElsewhere(p)
+	newDisk := func(id cluster.BrokerID) bool { return q.registered(id) && q.brokers[id].LacksRecords }
+	tooNew := answered > 1 && !slices.ContainsFunc(p.assignment.Replicas, hasFolder) && !slices.ContainsFunc(p.state.ISR, newDisk)
+	return slices.ContainsFunc(p.inquiry.members(&p.state), hasFolder) || (tooNew && !q.mayBeElsewhere(p))
 }
 
 // mayBeTooNew reports whether no replica had a log, as if the brokers were killed while the partition was created.
@@ -695,7 +696,7 @@ func (p *partition) mayBeTooNew() bool {
 // moved there since a backup.
 func (q *inquiries) mayBeElsewhere(p *partition) bool {
 	for id, b := range q.brokers {
-		if b.EpochFloor > 0 || !p.has(id) && (p.inquiry.ends[id].offset > 0 || slices.ContainsFunc(b.UnassignedLogs, p.owns)) {
+		if b.EpochFloor > 0 || (!p.has(id) && (p.inquiry.ends[id].offset > 0 || slices.ContainsFunc(b.UnassignedLogs, p.owns))) {
 			return true
 		}
 	}
@@ -781,7 +782,7 @@ func (m *model) unheard(p *partition, isr []cluster.BrokerID) []cluster.BrokerID
 	return filter(p.assignment.Replicas, func(id cluster.BrokerID) bool {
 		end, answered := p.inquiry.ends[id]
 		if slices.Contains(isr, id) {
-			return !answered || end.lost && end.damagedTo <= 0
+			return !answered || (end.lost && end.damagedTo <= 0)
 		}
 		return !answered && m.epochFloor() > 0
 	})

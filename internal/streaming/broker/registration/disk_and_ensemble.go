@@ -18,8 +18,8 @@ import (
 // compareWithEnsemble compares this broker's logs with what the ensemble knows of them. It runs before
 // the broker is registered, because from then on ids and leader epochs are given out. It repairs what has
 // one right answer, and logs the rest. docs/disk-and-ensemble.md has the remedies. unbound means that
-// no meta.properties had a cluster id.
-func (k *Keeper) compareWithEnsemble(ctx context.Context, unbound bool) error {
+// no meta.properties had a cluster id, and newDisk that one was missing.
+func (k *Keeper) compareWithEnsemble(ctx context.Context, unbound, newDisk bool) error {
 	logs := k.logs.All()
 	topics, partitions := map[string][]*commitlog.Log{}, make([]cluster.TopicPartition, len(logs))
 	for i, l := range logs {
@@ -45,7 +45,7 @@ func (k *Keeper) compareWithEnsemble(ctx context.Context, unbound bool) error {
 	if err := k.restoreTopicIDs(ctx, topics, known); err != nil {
 		return err
 	}
-	k.lacksRecords = k.lacksOnlyCopy(known)
+	k.lacksRecords = k.hasLostLogs(known, newDisk)
 	exists := func(l *commitlog.Log) bool { _, found := known[l.TopicPartition().Topic]; return found }
 	older := unbound && len(logs) > 0 && !slices.ContainsFunc(logs, exists) || k.ensembleIsOlder(logs, known, states, clock)
 	k.reportUnassigned(logs, known, older)
@@ -57,14 +57,18 @@ func (k *Keeper) compareWithEnsemble(ctx context.Context, unbound bool) error {
 	return k.skipProducerIDs(ctx, logs, older)
 }
 
-// lacksOnlyCopy returns cluster.Broker.LacksRecords.
-func (k *Keeper) lacksOnlyCopy(known map[string]registry.TopicAssignment) bool {
+// hasLostLogs returns cluster.Broker.LacksRecords.
+func (k *Keeper) hasLostLogs(known map[string]registry.TopicAssignment, newDisk bool) bool {
 	for name, topic := range known {
 		for number, assignment := range topic.Partitions {
-			if !slices.Equal(assignment.Replicas, []cluster.BrokerID{k.id}) {
+			if !slices.Contains(assignment.Replicas, k.id) {
 				continue
 			}
-			if l := k.logs.Get(cluster.TopicPartition{Topic: name, Partition: number}); l == nil || l.LostTail() {
+			l, single := k.logs.Get(cluster.TopicPartition{Topic: name, Partition: number}), len(assignment.Replicas) == 1
+			switch {
+			case l == nil && (single || newDisk):
+				return true
+			case l != nil && l.LostTail() && (single || l.LostFolder()): // a second start does not hide a new disk
 				return true
 			}
 		}

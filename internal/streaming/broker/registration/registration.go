@@ -116,7 +116,7 @@ func (k *Keeper) Join(ctx context.Context, logs *commitlog.Manager) error {
 	if k.config.ID == cluster.NoBroker {
 		k.logger = k.config.LoggerOf(k.id)
 	}
-	unbound := k.logs.Directories().ClusterID() == ""
+	unbound, newDisk := k.logs.Directories().ClusterID() == "", k.logs.Directories().AnyUnbound()
 	if err := k.logs.Directories().BindCluster(k.clusterID, k.id); err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (k *Keeper) Join(ctx context.Context, logs *commitlog.Manager) error {
 			return err
 		}
 	}
-	return k.compareWithEnsemble(ctx, unbound)
+	return k.compareWithEnsemble(ctx, unbound, newDisk)
 }
 
 // Self returns the next registration, without its endpoints.

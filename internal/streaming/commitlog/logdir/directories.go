@@ -150,6 +150,11 @@ func (ds *Directories) BindCluster(clusterID string, brokerID cluster.BrokerID) 
 	return nil
 }
 
+// AnyUnbound reports whether a directory has no meta.properties, as on a new disk. BindCluster writes them.
+func (ds *Directories) AnyUnbound() bool {
+	return slices.ContainsFunc(ds.all, func(d *Directory) bool { return !d.hasMeta })
+}
+
 // ClusterID returns the cluster id in meta.properties, or "".
 func (ds *Directories) ClusterID() string {
 	ds.mu.Lock()
