@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"understudy/internal/platform/metric"
+	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -33,6 +34,7 @@ func oneIf(yes bool) int64 {
 func (b *Broker) Metrics() []metric.Metric {
 	list := slices.Concat(b.handlers.Metrics(), b.server.Metrics(), b.controller.Metrics(), b.logs.Metrics(),
 		b.partitionMetrics(), b.isrMetrics(), b.clusterMetrics(), b.groupMetrics(), b.stateMetrics(), b.witnessMetrics(), b.serviceAddressMetrics(),
+		b.admissionMetrics(),
 		b.tier.Metrics(), b.standby.Metrics())
 	if b.speaksForCluster() {
 		list = append(list, b.report.read()...)
@@ -105,6 +107,14 @@ func (b *Broker) isrMetrics() []metric.Metric {
 		counter("kafka_server_replicamanager_isrshrinks_total", changes.Slow+changes.Silent),
 		counter("kafka_server_replicamanager_isrexpands_total", changes.Expanded),
 	}
+}
+
+// admissionMetrics says why producers wait or retry.
+func (b *Broker) admissionMetrics() (list []metric.Metric) {
+	for _, rule := range admission.Rules() {
+		list = append(list, counter("understudy_appends_held_total", b.replicas.HeldBy(rule), metric.Label{Name: "reason", Value: rule.Name}))
+	}
+	return list
 }
 
 // clusterMetrics returns the metrics of the cluster. Only the controller knows them. Other brokers

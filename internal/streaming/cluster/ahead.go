@@ -37,15 +37,3 @@ const (
 	DrainTimestamp = -1010
 	DrainLease     = 3 * time.Second
 )
-
-// PaceTimestamp comes before DrainTimestamp if followers lag. The leader takes records, but delays its answers so that the
-// followers can catch up within PaceTime. It answers OFFSET_NOT_AVAILABLE until they have, or that time is over.
-const (
-	PaceTimestamp = -1011
-	PaceTime      = 7 * time.Second
-)
-
-// PreparesElection reports whether a timestamp is one of these two.
-func PreparesElection(timestamp int64) bool {
-	return timestamp == DrainTimestamp || timestamp == PaceTimestamp
-}

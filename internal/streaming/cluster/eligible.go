@@ -14,8 +14,8 @@ type Eligible struct {
 	Replicas []BrokerID
 	// AsOf is the PartitionState.AsOf of the last state in which all of them were in sync.
 	AsOf BrokerEpoch
-	// MinEnd is how far the log of one has to go. It is 0 for as long as Kafka would have kept them in the ISR, and
-	// NoOffset if that time is over and the leader has not named an offset yet.
+	// MinEnd is the committed offset: a replica is elected only if its log goes that far. Only the leader knows it. If a
+	// replica has to leave the ISR before the leader can be asked, as in Kafka, no log reaches it (NoOffset) until then.
 	MinEnd Offset
 	// Silent is set if all of them have left only for their silence. Producers then wait for them, as in Kafka.
 	Silent bool
@@ -51,4 +51,19 @@ func EligibleIn(tags interface{ Each(func(uint32, []byte)) }) (e Eligible, found
 		return e, false
 	}
 	return Eligible{Replicas: DecodeIDs(data[9:]), MinEnd: Offset(binary.BigEndian.Uint64(data)), Silent: data[8] == 1}, true
+}
+
+// CommittedTag is a tagged field of a partition in LeaderAndIsr, without a value. The leader's answer then has it, too,
+// with the MinEnd for a list that would begin now, in 64 bits.
+const CommittedTag = 10034
+
+// EncodeCommitted returns the value of CommittedTag in an answer.
+func EncodeCommitted(end Offset) []byte { return binary.BigEndian.AppendUint64(nil, uint64(end)) }
+
+// CommittedIn returns the value of CommittedTag among the tagged fields of an answer.
+func CommittedIn(tags interface{ Each(func(uint32, []byte)) }) (end Offset, found bool) {
+	if data, _ := Tagged(tags, CommittedTag); len(data) == 8 {
+		return Offset(binary.BigEndian.Uint64(data)), true
+	}
+	return NoOffset, false
 }

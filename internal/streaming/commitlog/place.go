@@ -45,15 +45,6 @@ func (set *segmentSet) knownPlace(now view, offset cluster.Offset) (s *segment, 
 	return s, position, known
 }
 
-// BytesFrom counts the bytes from an offset to the end. If the offset cannot be found, it counts the whole log.
-func (l *Log) BytesFrom(offset cluster.Offset) int64 {
-	place := l.PlaceOf(max(offset, l.LocalStartOffset()))
-	if place.segment == nil {
-		return l.Size()
-	}
-	return max(l.SizeFrom(place.segment.base)-place.position, 0)
-}
-
 // BytesBetween counts the bytes from a place up to an offset. known is false if the count needs a
 // file. If the place is in an earlier segment than the offset, there is as much as one read can
 // return, and the count is the largest possible, as in Kafka (DelayedFetch, case F).

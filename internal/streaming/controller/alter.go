@@ -122,7 +122,7 @@ func hasUnknownRecovery(request *kmsg.AlterPartitionRequest) bool {
 func (c *isrChanges) relieve(parts []*partition) {
 	parts = filterPartitions(parts, func(p *partition) bool {
 		leader := c.brokers[p.state.Leader]
-		return leader != nil && leader.unresponsive != nil && len(p.state.ISR) > 1 && !c.leaderOnline(p) ||
+		return (leader != nil && leader.unresponsive != nil && len(p.state.ISR) > 1 && !c.leaderOnline(p)) ||
 			c.hasBetterLinkedMember(p) || slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return c.spared(p, id) })
 	})
 	if len(parts) > 0 {
@@ -233,7 +233,7 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 	for i, id := range r.next.ISR {
 		stale := r.epochs != nil && r.epochs[i] != cluster.UnknownBrokerEpoch && c.registered(id) && r.epochs[i] != c.brokers[id].Epoch
 		joinsFull := c.spared(r.p, id) && !slices.Contains(cached.ISR, id)
-		if stale || joinsFull || !c.live(id) && !c.keepsLeading(r.p, id) || c.joinsFromFailedDirectory(r.p, id) {
+		if stale || joinsFull || (!c.live(id) && !c.keepsLeading(r.p, id)) || c.joinsFromFailedDirectory(r.p, id) {
 			if version < alterPartitionRefusals {
 				return kerr.OperationNotAttempted
 			}

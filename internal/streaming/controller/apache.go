@@ -20,15 +20,15 @@ import (
 // keepsLeading reports whether a replica leads, is only unresponsive, and must not be replaced for that.
 func (m *model) keepsLeading(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
-	return id == p.state.Leader && b != nil && b.unresponsive != nil && (b.unresponsive.KeepsLeaders || p.isAhead()) &&
+	return id == p.state.Leader && b != nil && b.unresponsive != nil && (b.unresponsive.KeepsLeaders || p.staysAhead()) &&
 		!b.shuttingDown && !b.suspected && !m.logFailed(id, p.tp) && !m.bounced(p, id)
 }
 
 // mayMissElection reports whether the leader is Apache's, and a witness does not hear it.
 func (m *model) mayMissElection(p *partition) bool {
 	leader := p.state.Leader
-	return m.keepsLeading(p, leader) || m.isApaches(leader) &&
-		slices.ContainsFunc(m.health.Links, func(link journal.Silence) bool { return link.Broker == leader })
+	return m.keepsLeading(p, leader) || (m.isApaches(leader) &&
+		slices.ContainsFunc(m.health.Links, func(link journal.Silence) bool { return link.Broker == leader }))
 }
 
 func (m *model) isApaches(id cluster.BrokerID) bool { return m.registered(id) && !m.brokers[id].Ours }

@@ -209,14 +209,16 @@ func (m *membership) onControlledShutdown(request *kmsg.ControlledShutdownReques
 		}
 		m.reply(response)
 	}
-	led := filterPartitions(m.partitionsOn(id), func(p *partition) bool { return p.state.Leader == id })
+	led := func() []*partition {
+		return filterPartitions(m.partitionsOn(id), func(p *partition) bool { return p.state.Leader == id })
+	}
 	m.afterDrain(led, usual, &Drain{limit: stoppingDrainMax, replies: true, then: func() {
 		if m.brokers[id] != b {
 			response.ErrorCode = kerr.StaleBrokerEpoch.Code
 			m.reply(response)
 			return
 		}
-		m.release(id, m.partitionsOn(id), func() { // it has all its records, and the members that were held may not
+		m.release(id, m.partitionsOn(id), nil, func() { // it has all its records, and the members that were held may not
 			if !b.shuttingDown {
 				b.shuttingDown = true
 				m.logLost(b, "shutdown")
@@ -263,6 +265,7 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 	}
 	b.answered = true
 	var failed, served, returned []*partition
+	committed := map[*partition]cluster.Offset{}
 	for _, answered := range event.response.Topics {
 		t := m.byTopicID[answered.TopicID]
 		if t == nil {
@@ -280,14 +283,18 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 				failed = append(failed, p)
 			case answer.ErrorCode == 0 || answer.ErrorCode == kerr.StaleControllerEpoch.Code: // it had the role already
 				delete(b.offline, p.tp)
-				if served = append(served, p); known {
+				if end, named := cluster.CommittedIn(&answer.UnknownTags); named && p.state.Leader == b.ID {
+					committed[p] = end
+				}
+				served = append(served, p)
+				if known {
 					returned = append(returned, p)
 				}
 			}
 		}
 	}
 	if len(failed)+len(returned) == 0 {
-		m.release(b.ID, served, nothing)
+		m.release(b.ID, served, committed, nothing)
 		return
 	}
 	reason := "replica returned"
@@ -297,7 +304,7 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 	}
 	changed := slices.Concat(failed, returned)
 	slices.SortFunc(changed, comparePartitions)
-	m.elections.adjust(changed, reason, func(map[cluster.BrokerID]int) { m.release(b.ID, served, nothing) })
+	m.elections.adjust(changed, reason, func(map[cluster.BrokerID]int) { m.release(b.ID, served, committed, nothing) })
 }
 
 // readLogDirEvents finds out which replicas are on failed log directories. It sends the brokers

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -22,8 +21,7 @@ type stateWriter struct {
 	shared
 	epoch   cluster.ControllerEpoch
 	records electionRecords
-	chunk   int        // Settings.Chunk
-	minISR  func() int // Settings.MinISR
+	chunk   int // Settings.Chunk
 }
 
 // decision computes a partition's next state from the cached one. write is false if there is
@@ -95,7 +93,7 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 		if w.keepsAsOf(p, &next) {
 			next.AsOf = p.state.AsOf
 		}
-		next.Eligible = w.stillEligible(p, &next, cmp.Or(p.topic.minISR, w.minISR()))
+		next.Eligible = w.stillEligible(p, &next)
 		if next.Leader != p.state.Leader || w.bounced(p, next.Leader) {
 			next.AheadOf = nil
 		}

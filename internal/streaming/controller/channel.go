@@ -143,7 +143,8 @@ func (ch *channel) awaitWhileResponsive(ctx context.Context, reported func(clust
 		bounded, cancel := ch.runner.WithTimeout(ctx, answerWaitMax)
 		ch.awaitAnswers(bounded)
 		late := bounded.Err() != nil
-		if cancel(); !late || reported(ch.brokerEpoch) || ch.ping(ctx) != nil {
+		cancel()
+		if !late || reported(ch.brokerEpoch) || ch.ping(ctx) != nil {
 			return
 		}
 	}
@@ -186,7 +187,8 @@ func (ch *channel) run() {
 		}
 		ch.absences.begin(ch.broker, ch.runner.Now())
 		ch.logger.Debug("connection to broker lost", "broker", ch.broker, "error", err)
-		if hangUps++; ch.confirmed || ch.runner.Now().Sub(since) >= redialLast {
+		hangUps++
+		if ch.confirmed || ch.runner.Now().Sub(since) >= redialLast {
 			hangUps, redial = 0, newRedial()
 		}
 		if hangUps > hangUpsOfDeath {
@@ -254,7 +256,7 @@ func (ch *channel) connect() peers.Connection {
 // Apache's ensembles and brokers do not tell. Then refusals count if this channel has reached
 // the broker before. Apache's broker registers before it opens its port.
 func (ch *channel) hasEnded(presence registry.Presence) bool {
-	return presence == registry.Absent || presence == registry.PresenceUntold && ch.reached
+	return presence == registry.Absent || (presence == registry.PresenceUntold && ch.reached)
 }
 
 // askEnsemble takes the broker for present if there is no answer.

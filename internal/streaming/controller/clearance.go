@@ -51,5 +51,5 @@ func (m *model) clearReplicas(p *partition, before *cluster.PartitionState) clea
 // continues reports whether this log has all of another one, and beyond that no record that it knows to be committed.
 func (e logEnd) continues(other logEnd) bool {
 	return e.tail.Committed <= other.offset && other.offset <= e.offset &&
-		(other.offset == 0 || other.epoch != cluster.NoLeaderEpoch && e.tail.EpochAt(other.offset-1) == other.epoch)
+		(other.offset == 0 || (other.epoch != cluster.NoLeaderEpoch && e.tail.EpochAt(other.offset-1) == other.epoch))
 }

@@ -15,11 +15,8 @@ type confirmation struct {
 	until   time.Time // then the leader may take records again
 }
 
-// confirmationOf reads a leader's answer to a request that was sent at a time, and is not empty.
-func confirmationOf(request *kmsg.ListOffsetsRequest, response *kmsg.ListOffsetsResponse, sent time.Time) confirmation {
-	if request.Topics[0].Partitions[0].Timestamp != cluster.DrainTimestamp {
-		return confirmation{}
-	}
+// confirmationOf reads a leader's answer to a request that was sent at a time.
+func confirmationOf(response *kmsg.ListOffsetsResponse, sent time.Time) confirmation {
 	c := confirmation{map[cluster.TopicPartition]bool{}, sent.Add(cluster.DrainLease)}
 	for _, topic := range response.Topics {
 		for i := range topic.Partitions {

@@ -29,7 +29,7 @@ func TestOnlyAConfirmedDrainIsRecorded(t *testing.T) {
 			{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: test.code}}},
 		}}
 		sent := time.Unix(1, 0)
-		confirmed := confirmationOf(askLogs([]*partition{p}, cluster.DrainTimestamp), answer, sent)
+		confirmed := confirmationOf(answer, sent)
 		records := electionRecords{drained: []*drainedLeader{{broker: cluster.Broker{ID: 1}, confirmed: confirmed}}}
 		if got := records.handsOver(p, &cluster.PartitionState{Leader: test.to}, sent.Add(test.took)); got != test.want {
 			t.Errorf("%s: drained is %v", name, got)

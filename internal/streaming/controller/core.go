@@ -65,9 +65,10 @@ func NewCore(config CoreConfig) *Core {
 	}
 	s := shared{model: newModel(), engine: &engine{}}
 	s.self, s.health, s.standbyFloor = config.Self, config.Health, config.StandbyFloor
+	s.minISR = settings.MinISR
 	s.outbox = &outbox{model: s.model, engine: s.engine, epoch: config.Epoch, listener: config.Listener}
 	c := &Core{shared: s}
-	c.states = &stateWriter{shared: s, epoch: config.Epoch, records: electionRecords{model: s.model}, chunk: settings.Chunk, minISR: settings.MinISR}
+	c.states = &stateWriter{shared: s, epoch: config.Epoch, records: electionRecords{model: s.model}, chunk: settings.Chunk}
 	c.elections = &elections{shared: s, states: c.states, uncleanDefault: settings.UncleanLeaderElection}
 	c.reassignments = &reassignments{shared: s, states: c.states, draining: map[*partition]bool{}}
 	c.inquiries = &inquiries{
@@ -184,7 +185,7 @@ func (c *Core) handle(event Event) {
 	case healthChanged:
 		c.membership.onHealth(*event.Summary)
 	case inquiryTicked:
-		c.membership.onTick(c.inquiries.onTick)
+		c.membership.endReprieves(func() { c.membership.onTick(c.inquiries.onTick) })
 	case logEndsAnswered:
 		c.inquiries.onLogEnds(event)
 	case epochBeginsAnswered:

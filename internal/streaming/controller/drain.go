@@ -25,9 +25,8 @@ func (c *Controller) startDrain(drain *Drain, request *item) {
 		defer cancel()
 		// Leaders that are ahead can take seconds. Until they are ready, the other partitions take records.
 		ahead := func(leader *drainedLeader) []*partition { return leader.ahead }
-		c.drain(ctx, drain, next.epoch, cluster.PaceTimestamp, ahead)
-		c.drain(ctx, drain, next.epoch, cluster.DrainTimestamp, ahead)
-		c.drain(ctx, drain, next.epoch, cluster.DrainTimestamp, func(leader *drainedLeader) []*partition { return leader.all })
+		c.drain(ctx, drain, next.epoch, ahead)
+		c.drain(ctx, drain, next.epoch, func(leader *drainedLeader) []*partition { return leader.all })
 		if !c.inbox.push(next) {
 			next.answer(next.refuse)
 		}
@@ -40,13 +39,14 @@ func (c *Controller) startDrain(drain *Drain, request *item) {
 }
 
 // drain asks all leaders again until none lags, which also renews their leases.
-func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.ControllerEpoch, question int64, of func(*drainedLeader) []*partition) {
+func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.ControllerEpoch, of func(*drainedLeader) []*partition) {
 	retry := background.Retry{First: time.Millisecond, Last: 50 * time.Millisecond}
 	for ctx.Err() == nil && c.Active() && c.Epoch() == term {
 		c.runner.Each(len(drain.leaders), len(drain.leaders), func(i int) {
 			leader := drain.leaders[i]
-			if leader.lags = false; !leader.fails && len(of(leader)) > 0 {
-				leader.lags, leader.fails = c.askToDrain(ctx, leader, askLogs(of(leader), question))
+			leader.lags = false
+			if !leader.fails && len(of(leader)) > 0 {
+				leader.lags, leader.fails = c.askToDrain(ctx, leader, askLogs(of(leader), cluster.DrainTimestamp))
 			}
 		})
 		if !slices.ContainsFunc(drain.leaders, func(leader *drainedLeader) bool { return leader.lags }) {
@@ -73,7 +73,7 @@ func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, requ
 	if err != nil {
 		return false, true
 	}
-	leader.confirmed = confirmationOf(request, response.(*kmsg.ListOffsetsResponse), asked)
+	leader.confirmed = confirmationOf(response.(*kmsg.ListOffsetsResponse), asked)
 	for _, topic := range response.(*kmsg.ListOffsetsResponse).Topics {
 		for i := range topic.Partitions {
 			lags = lags || topic.Partitions[i].ErrorCode == kerr.OffsetNotAvailable.Code

@@ -23,7 +23,7 @@ const (
 func (m *model) place(p *partition, why intent) (next cluster.PartitionState, write bool) {
 	next, write = m.choose(p, why)
 	if why != forced && why != moved { // these must leave the other members behind
-		write = write && m.hold(p, &next)
+		write = write && m.keepISR(p, &next)
 	}
 	if why <= unclean && m.isBehind(p) {
 		next.LeaderEpoch, write = p.state.LeaderEpoch+1, true // stateWriter raises it further
@@ -33,7 +33,7 @@ func (m *model) place(p *partition, why intent) (next cluster.PartitionState, wr
 
 // choose is place for a controller that may shrink the ISR at once. The ISR keeps the order in which its members joined.
 func (m *model) choose(p *partition, why intent) (next cluster.PartitionState, differs bool) {
-	able, replicas := m.eligible(p), p.assignment.Replicas
+	able, replicas := m.electable(p), p.assignment.Replicas
 	switch why {
 	case forced:
 		able = m.online(p.tp)

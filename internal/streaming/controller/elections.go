@@ -241,7 +241,7 @@ func (e *elections) readRules(topics []*topic, then func(map[*topic]topicRules))
 	e.execute(ops, func(results []registry.OpResult) {
 		all := map[*topic]topicRules{}
 		for i, t := range topics {
-			rules := topicRules{unclean: e.uncleanDefault, minISR: e.states.minISR()}
+			rules := topicRules{unclean: e.uncleanDefault, minISR: e.minISR()}
 			config, _ := registry.DecodeConfig(ops[i].Path, results[i].Data) // the brokers report an unreadable one
 			if value, ok := config[uncleanKey]; ok {
 				rules.unclean = strings.EqualFold(strings.TrimSpace(value), "true")

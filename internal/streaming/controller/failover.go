@@ -157,6 +157,7 @@ func (t *takeover) electAndAnnounce(next func()) {
 	}
 	unsettled := filterPartitions(parts, t.needsAdjusting)
 	t.membership.lingerAbsent(unsettled)
+	t.membership.reviewReprieves()
 	t.elections.adjust(unsettled, "controller failover", func(electedFrom map[cluster.BrokerID]int) {
 		for _, id := range slices.Sorted(maps.Keys(missing)) {
 			t.log(slog.LevelInfo, "partitions elected", "broker", id, "partitions", electedFrom[id], "took", t.now.Sub(since))

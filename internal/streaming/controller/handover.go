@@ -39,11 +39,6 @@ type drainedLeader struct {
 	confirmed   confirmation // by its last answer
 }
 
-// isAhead reports whether a partition's leader is replaced no sooner than in Kafka.
-func (p *partition) isAhead() bool {
-	return cluster.AheadOfAll(p.state.Leader, p.state.ISR, p.state.AheadOf)
-}
-
 // mustDrain reports whether a partition has a leader that can drain, and that an election would replace. With usual, the
 // leader is about to stop.
 func (m *model) mustDrain(p *partition, why intent) bool {
@@ -52,31 +47,47 @@ func (m *model) mustDrain(p *partition, why intent) bool {
 		return false
 	}
 	if why == usual {
-		return slices.ContainsFunc(without(p.state.ISR, leader), m.eligible(p))
+		return slices.ContainsFunc(without(p.state.ISR, leader), m.electable(p))
 	}
 	next, write := m.place(p, why)
 	return write && next.Leader != leader
 }
 
 // afterDrain calls drain.then when the leaders are ready for an election: in a later step, or immediately if none has to drain.
-func (s shared) afterDrain(parts []*partition, why intent, drain *Drain) {
+// Leaders and ISRs can change in that time. If another leader then has to drain, all drain again, within the same limit.
+func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) {
+	drained := map[*partition]cluster.BrokerID{}
 	byID := map[cluster.BrokerID]*drainedLeader{}
-	for _, p := range parts {
+	for _, p := range parts() {
 		if !s.mustDrain(p, why) {
 			continue
 		}
+		drained[p] = p.state.Leader
 		leader := byID[p.state.Leader]
 		if leader == nil {
 			leader = &drainedLeader{broker: s.brokers[p.state.Leader].Broker}
 			byID[p.state.Leader], drain.leaders = leader, append(drain.leaders, leader)
 		}
-		if leader.all = append(leader.all, p); len(p.state.AheadOf) > 0 {
+		leader.all = append(leader.all, p)
+		if len(p.state.AheadOf) > 0 {
 			leader.ahead = append(leader.ahead, p)
 		}
 	}
 	if len(drain.leaders) == 0 {
 		drain.then()
 		return
+	}
+	missed := func(p *partition) bool {
+		leader, listed := drained[p]
+		return s.mustDrain(p, why) && (!listed || leader != p.state.Leader)
+	}
+	deadline, elect := s.now.Add(drain.limit), drain.then
+	drain.then = func() {
+		if s.now.Before(deadline) && slices.ContainsFunc(parts(), missed) {
+			s.afterDrain(parts, why, &Drain{limit: deadline.Sub(s.now), replies: drain.replies, then: elect})
+			return
+		}
+		elect()
 	}
 	s.effects.Drains = append(s.effects.Drains, drain)
 }

@@ -2,6 +2,9 @@ package controller
 
 import (
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
@@ -37,4 +40,42 @@ func TestALeaderThatIsAheadIsReplacedNoSoonerThanInKafka(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestALeaderThatIsAheadStaysForOneSessionTimeout(t *testing.T) {
+	for name, hinder := range map[string]func(*world){
+		"it is unresponsive":   func(w *world) { w.silence(1) },
+		"its links are broken": func(w *world) { w.step(broken("21 31 12 13")) },
+	} {
+		w := newFailingWorld(t, nil)
+		sayAhead(w, 2, 3)
+		hinder(w)
+		w.waitForAnswers(w.session - time.Second)
+		w.silence()
+		hinder(w)
+		w.waitForAnswers(w.session - time.Second)
+		w.wantLeader(name+" for the second time", 1)
+		w.waitForAnswers(time.Second)
+		w.wantLeader(name+" for longer", 2)
+	}
+}
+
+func TestAPartitionThatComesDuringADrainIsDrained(t *testing.T) {
+	w := newFailingWorld(t, nil)
+	w.addTopic("busy", ids(2, 3))
+	w.step(topicsChanged{})
+	stop := func(id cluster.BrokerID) Event {
+		return controlledShutdown{&kmsg.ControlledShutdownRequest{BrokerID: int32(id), BrokerEpoch: int64(w.epochOf(id))}}
+	}
+	slow := w.core.Step(stop(2), w.now).Drains[0]
+	w.step(stop(1))
+	w.wantLeader("after the first handover", 2)
+	again := w.core.Step(slow, w.now).Drains
+	if len(again) != 1 || len(again[0].leaders[0].all) != 2 {
+		t.Fatalf("got the drains %+v", again)
+	}
+	if replies := w.step(again[0]); len(replies) != 1 {
+		t.Errorf("got the replies %+v", replies)
+	}
+	w.wantLeader("after the second", 3)
 }

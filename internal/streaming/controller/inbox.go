@@ -57,7 +57,7 @@ func newInbox() *inbox {
 func (q *inbox) push(next item) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.mu.closed || next.reply != nil && q.mu.requests >= queuedRequestsMax {
+	if q.mu.closed || (next.reply != nil && q.mu.requests >= queuedRequestsMax) {
 		return false
 	}
 	if next.reply != nil {

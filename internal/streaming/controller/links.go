@@ -24,23 +24,40 @@ const (
 	ungoverned
 )
 
+// handicap is linkHandicap, except for a leader that has to stay: see ahead.go and apache.go.
 func (m *model) handicap(p *partition, id cluster.BrokerID) handicap {
-	links, leads := m.health.Links, id == p.state.Leader
-	if len(links) == 0 || leads && p.isAhead() || leads && m.isApaches(id) && !links.Hears(m.self, id) { // see apache.go
+	if len(m.health.Links) == 0 {
 		return unhindered
 	}
+	untoldApache := m.isApaches(id) && !m.health.Links.Hears(m.self, id)
+	if id == p.state.Leader && (p.staysAhead() || untoldApache) {
+		return unhindered
+	}
+	return m.linkHandicap(p, id)
+}
+
+// cutFromOnlyFollower reports whether the ISR is two replicas that do not reach each other. The leader may then have
+// acknowledged acks=1 alone for long, without a controller to tell. So it waits for a controller with better links.
+func (m *model) cutFromOnlyFollower(p *partition) bool {
+	return len(p.state.ISR) == 2 && m.health.Links.Cut(p.state.ISR[0], p.state.ISR[1])
+}
+
+func (m *model) linkHandicap(p *partition, id cluster.BrokerID) handicap {
+	links, leads := m.health.Links, id == p.state.Leader
 	reports, replicas, atAnEnd := 0, 0, false
 	for _, link := range links {
 		atAnEnd = atAnEnd || link.Witness == id || link.Broker == id
 		if link.Broker == id {
-			if reports++; p.has(link.Witness) {
+			reports++
+			if p.has(link.Witness) {
 				replicas++
 			}
 		}
 	}
 	cutFrom := func(other cluster.BrokerID) bool { return links.Cut(id, other) }
+	cannotShrink := cutFrom(m.self) && slices.ContainsFunc(p.state.ISR, cutFrom) && m.reachesMost()
 	switch {
-	case !leads && !links.Hears(m.self, id), cutFrom(m.self) && slices.ContainsFunc(p.state.ISR, cutFrom) && m.reachesMost():
+	case !leads && !links.Hears(m.self, id), cannotShrink && !m.cutFromOnlyFollower(p):
 		return ungoverned
 	case 2*replicas > len(p.assignment.Replicas):
 		return deserted
@@ -57,13 +74,13 @@ func (m *model) handicap(p *partition, id cluster.BrokerID) handicap {
 // A member that the controller cannot tell would not follow the new leader.
 func (m *model) noWorseThanLeader(p *partition) func(cluster.BrokerID) bool {
 	if !m.leaderOnline(p) {
-		return m.eligible(p)
+		return m.electable(p)
 	}
 	untold := func(id cluster.BrokerID) bool { return !m.health.Suspect.Hears(m.self, id) }
-	eligible, worst := m.eligible(p), m.handicap(p, p.state.Leader)
+	electable, worst := m.electable(p), m.handicap(p, p.state.Leader)
 	stays := m.mayMissElection(p) || slices.ContainsFunc(p.state.ISR, untold)
 	return func(id cluster.BrokerID) bool {
-		return !stays && eligible(id) && m.handicap(p, id) <= worst && !m.health.Suspect.Cut(p.state.Leader, id)
+		return !stays && electable(id) && m.handicap(p, id) <= worst && !m.health.Suspect.Cut(p.state.Leader, id)
 	}
 }
 
@@ -74,7 +91,7 @@ func (m *model) reachesMost() bool {
 }
 
 func (m *model) hasBetterLinkedMember(p *partition) bool {
-	return m.handicap(p, p.state.Leader) > unhindered && m.best(p, filter(p.assignment.Replicas, m.eligible(p))) != p.state.Leader
+	return m.handicap(p, p.state.Leader) > unhindered && m.best(p, filter(p.assignment.Replicas, m.electable(p))) != p.state.Leader
 }
 
 // canFollow reports whether a member stays in the ISR of a leader. After an election because of broken links, the new

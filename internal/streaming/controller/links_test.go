@@ -133,3 +133,10 @@ func TestPreferredLeaderWaitsForALinkThatHasJustBroken(t *testing.T) {
 		}
 	}
 }
+
+func TestALinkMovesNoLeaderToItsOnlyFollower(t *testing.T) {
+	w := newFailingWorld(t, nil)
+	w.silence(3)
+	w.step(broken("12 21 19 91"))
+	w.wantLeader("without broker 2 and the controller", 1)
+}

@@ -187,6 +187,9 @@ func (o *outbox) leaderAndISRRequest(to cluster.BrokerID, set map[*partition]boo
 		})
 		tags := &current.PartitionStates[len(current.PartitionStates)-1].UnknownTags
 		p.state.Eligible.Tell(tags)
+		if to == p.state.Leader && o.brokers[to].Ours && o.hasMemberToDrop(p) {
+			tags.Set(cluster.CommittedTag, nil)
+		}
 		if p.isCleared(o.brokers[to]) {
 			tags.Set(cluster.UncommittedTag, nil)
 		}

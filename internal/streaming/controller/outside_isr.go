@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,11 +9,11 @@ import (
 	"understudy/internal/streaming/health"
 )
 
-// A failed broker stops leading and leaves the ISRs within a second. Kafka waits for the end of its session. Until then,
-// the broker keeps the other rights that it would have in Kafka:
+// A failed broker stops leading and leaves the ISRs within a second. Kafka waits for the end of its session. So that this
+// costs neither records nor a leader:
 //
-//   - If the ISR has become too small to commit, the replicas that have left it stay eligible (cluster.Eligible). To an
-//     inquiry they are members like those of the ISR, and only an inquiry elects them.
+//   - If the ISR has become too small to commit, the replicas that have left it stay eligible (cluster.Eligible). Only an
+//     inquiry elects them, and only if their logs reach the committed offset.
 //   - If they are only silent, producers wait for them, and are not refused.
 //   - No unclean election passes it over.
 //
@@ -20,7 +21,8 @@ import (
 // one, so a setting that is outdated or differs between brokers loses no record (partition/eligible.go).
 
 // stillEligible returns the list for the next state of a partition. next has the present list, or the leader's version.
-func (m *model) stillEligible(p *partition, next *cluster.PartitionState, minISR int) cluster.Eligible {
+func (m *model) stillEligible(p *partition, next *cluster.PartitionState) cluster.Eligible {
+	minISR := cmp.Or(p.topic.minISR, m.minISR())
 	if next.Leader >= 0 && (len(next.ISR) >= min(minISR, len(p.assignment.Replicas)) || !m.continuesISR(p, next)) {
 		return cluster.Eligible{}
 	}
@@ -29,17 +31,16 @@ func (m *model) stillEligible(p *partition, next *cluster.PartitionState, minISR
 	}
 	list, leaving := next.Eligible, filter(p.state.ISR, outside)
 	if !list.Any() {
-		list.AsOf, list.Silent = p.state.AsOf, true
+		list.AsOf, list.MinEnd, list.Silent = p.state.AsOf, cluster.NoOffset, true
 	}
-	if list.Replicas = append(filter(list.Replicas, outside), leaving...); !list.Any() {
+	leftBefore := func(id cluster.BrokerID) bool { return outside(id) && !slices.Contains(leaving, id) }
+	list.Replicas = append(filter(list.Replicas, leftBefore), leaving...)
+	if !list.Any() {
 		return cluster.Eligible{}
 	}
 	lagged := next.LeaderEpoch == p.state.LeaderEpoch // the leader has asked for the change
-	if slices.ContainsFunc(leaving, func(id cluster.BrokerID) bool { return lagged || m.kafkaDrops(p, id) }) {
-		list.MinEnd = cluster.NoOffset
-	}
-	died := func(id cluster.BrokerID) bool { return m.registered(id) && m.brokers[id].suspected }
-	list.Silent = list.Silent && list.MinEnd == 0 && !slices.ContainsFunc(leaving, died)
+	moreThanSilent := func(id cluster.BrokerID) bool { return lagged || m.kafkaDrops(p, id) || m.brokers[id].suspected }
+	list.Silent = list.Silent && !slices.ContainsFunc(leaving, moreThanSilent)
 	return list
 }
 
@@ -89,15 +90,17 @@ func (m *model) hasEligibleOnline(p *partition) bool {
 	return list.MinEnd != cluster.NoOffset && slices.ContainsFunc(list.Replicas, func(id cluster.BrokerID) bool { return m.canBeAsked(p, id) })
 }
 
+// leavesEarly reports whether a replica has failed, and Kafka would still take it for alive.
+func (m *model) leavesEarly(p *partition, id cluster.BrokerID) bool {
+	_, lingers := m.lingering[id]
+	return lingers || (!m.kafkaDrops(p, id) && !m.live(id))
+}
+
 // kafkaWouldWait reports whether Kafka would still take a replica for alive and in sync that cannot lead here. Then it
 // would hold no unclean election.
 func (m *model) kafkaWouldWait(p *partition) bool {
-	counts := func(id cluster.BrokerID) bool {
-		_, lingers := m.lingering[id]
-		return lingers || !m.kafkaDrops(p, id) && !m.live(id)
-	}
-	return slices.ContainsFunc(p.state.ISR, counts) ||
-		p.state.Eligible.MinEnd == 0 && slices.ContainsFunc(p.state.Eligible.Replicas, counts)
+	early := func(id cluster.BrokerID) bool { return m.leavesEarly(p, id) }
+	return slices.ContainsFunc(p.state.ISR, early) || slices.ContainsFunc(p.state.Eligible.Replicas, early)
 }
 
 // linger notes a failed broker whose registration has ended before its session would have. The next process of a broker

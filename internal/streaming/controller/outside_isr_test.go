@@ -77,10 +77,12 @@ func TestWhichReplicasStayEligible(t *testing.T) {
 	want("two replicas commit")
 	w.sends = nil
 	w.silence(3, 2)
+	want("before the leader has answered")
+	w.confirmRoles(1)
 	want("one is left", 2)
 	roles := w.takeSends(func(send Send) bool { return send.To == 1 && send.Request.Key() == kmsg.LeaderAndISR.Int16() })
 	told, _ := cluster.EligibleIn(&roles[0].Request.(*kmsg.LeaderAndISRRequest).TopicStates[0].PartitionStates[0].UnknownTags)
-	if !slices.Equal(told.Replicas, ids(2)) || !told.Silent {
+	if !slices.Equal(told.Replicas, ids(2)) || !told.Silent || told.MinEnd != 80 {
 		t.Errorf("the leader is told %+v", told)
 	}
 	w.silence(2)
@@ -119,14 +121,12 @@ func TestEligibleReplicaLeads(t *testing.T) {
 		end         cluster.Offset // of broker 2
 		first, then cluster.BrokerID
 	}{
-		"it was frozen":    {end: 80, first: 2, then: 2},
-		"it has restarted": {restarts: true, end: 80, first: none, then: 2},
-		"it has lost its last second, in Kafka's time": {restarts: true, end: 75, first: none, then: 2},
-		"it has lost its last second, later":           {meanwhile: proof, restarts: true, end: 75, first: none, then: none},
-		"it has lost nothing, later":                   {meanwhile: proof, restarts: true, end: 80, first: none, then: 2},
-		"it has stopped":                               {stops: true, meanwhile: proof, restarts: true, end: 80, first: none, then: 2},
-		"it has stopped together with the leader":      {stops: true, restarts: true, end: 80, first: none, then: none},
-		"the leader has ended the list":                {meanwhile: func(w *world) { w.review(cluster.Eligible{}) }, end: 80, first: none, then: none},
+		"it was frozen":                           {end: 80, first: 2, then: 2},
+		"it has restarted":                        {restarts: true, end: 80, first: none, then: 2},
+		"it has lost its last second":             {restarts: true, end: 75, first: none, then: none},
+		"it has stopped":                          {stops: true, meanwhile: proof, restarts: true, end: 80, first: none, then: 2},
+		"it has stopped together with the leader": {stops: true, restarts: true, end: 80, first: none, then: none},
+		"the leader has ended the list":           {meanwhile: func(w *world) { w.review(cluster.Eligible{}) }, end: 80, first: none, then: none},
 	} {
 		for _, failover := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
@@ -136,6 +136,7 @@ func TestEligibleReplicaLeads(t *testing.T) {
 					w.step(controlledShutdown{&kmsg.ControlledShutdownRequest{BrokerID: 2, BrokerEpoch: int64(w.epochOf(2))}})
 				} else {
 					w.silence(3, 2)
+					w.confirmRoles(1)
 				}
 				if test.meanwhile != nil {
 					test.meanwhile(w)
@@ -156,8 +157,7 @@ func TestEligibleReplicaLeads(t *testing.T) {
 				}
 				w.waitForAnswers(defaultReplicaWait + time.Second)
 				w.wantLeader("after the wait", test.then)
-				doubted := test.restarts && test.meanwhile == nil // nothing shows what the leader had committed
-				if test.first != test.then && (w.core.Elections()[0].Rule == journal.Partial) != doubted {
+				if test.first != test.then && w.core.Elections()[0].Rule == journal.Partial {
 					t.Errorf("the journal has %+v", w.core.Elections())
 				}
 				w.waitForAnswers(longWait * defaultReplicaWait)
@@ -223,4 +223,28 @@ func TestNoUncleanElectionBeforeKafkas(t *testing.T) {
 		w.expire(2)
 		w.wantLeader("after its end", 3)
 	})
+}
+
+func TestAReplicaStaysInSyncIfItsLeaderHasFailedWithIt(t *testing.T) {
+	w := newFailingWorld(t, map[string]string{minISRKey: "2"})
+	w.silence(3)
+	w.step(brokerRefused{2, w.epochOf(2)})
+	w.restart(2, 3)
+	w.expire(1)
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{2: {offset: 80}, 3: {offset: 50}}, nil)
+	w.waitForAnswers(defaultReplicaWait + time.Second)
+	w.wantLeader("without broker 1", 2)
+}
+
+func TestTwoNewDisksWaitForTheThirdReplica(t *testing.T) {
+	w := newFailingWorld(t, map[string]string{minISRKey: "2"})
+	w.expire(1, 2, 3)
+	w.returned(1)
+	w.returned(2)
+	w.step(brokersChanged{})
+	w.core.brokers[1].LacksRecords, w.core.brokers[2].LacksRecords = true, true
+	empty := logEnd{epoch: cluster.NoLeaderEpoch, lost: true}
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: empty, 2: empty}, nil)
+	w.waitForAnswers(2 * longWait * defaultReplicaWait)
+	w.wantLeader("without broker 3", cluster.NoBroker)
 }

@@ -277,7 +277,7 @@ func (s *site) answerRequests(m *machine) bool {
 		case *kmsg.LeaderAndISRRequest:
 			if request.BrokerEpoch == int64(s.epochOf(m.id)) {
 				s.takeRole(m, &request.TopicStates[0].PartitionStates[0])
-				s.step(leaderAndISRAnswered{m.id, s.epochOf(m.id), acceptRoles(request)})
+				s.step(leaderAndISRAnswered{m.id, s.epochOf(m.id), acceptRolesAt(request, s.committed)})
 			}
 		case *kmsg.ListOffsetsRequest:
 			s.step(answerEvent(m.id, s.epochOf(m.id), request, logAnswer(m.id, request, logEnd{offset: m.end, lost: m.knowsOfLoss}, nil)))

@@ -45,7 +45,7 @@ func (p *partition) reassigned(target []cluster.BrokerID) registry.Assignment {
 	next := registry.Assignment{Replicas: slices.Clone(target)}
 	kept := origin
 	remains := func(id cluster.BrokerID) bool { return slices.Contains(origin, id) || slices.Contains(target, id) }
-	if p.known && (p.state.Leader < 0 || !slices.Equal(target, origin) && !slices.ContainsFunc(p.state.ISR, remains)) {
+	if p.known && (p.state.Leader < 0 || (!slices.Equal(target, origin) && !slices.ContainsFunc(p.state.ISR, remains))) {
 		kept = p.assignment.Replicas
 	}
 	for _, id := range kept {
@@ -219,7 +219,7 @@ func (r *reassignments) keepAssigned(p *partition) cluster.PartitionState {
 		next.ISR = isr
 	}
 	if next.Leader >= 0 && !slices.Contains(next.ISR, next.Leader) {
-		next.Leader = r.best(p, filter(p.assignment.Replicas, r.eligible(p)))
+		next.Leader = r.best(p, filter(p.assignment.Replicas, r.electable(p)))
 	}
 	return next
 }
@@ -240,11 +240,12 @@ func (r *reassignments) complete(parts []*partition, done func()) {
 		}
 	}
 	if len(later) > 0 {
-		r.afterDrain(later, moved, &Drain{limit: drainMax, then: func() {
+		left := func() []*partition { return r.existing(later) }
+		r.afterDrain(left, moved, &Drain{limit: drainMax, then: func() {
 			for _, p := range later {
 				delete(r.draining, p)
 			}
-			r.end(r.existing(later), nothing)
+			r.end(left(), nothing)
 		}})
 	}
 	r.end(now, done)
@@ -328,7 +329,7 @@ func (r *reassignments) resume(started []cluster.BrokerID, done func()) {
 			return
 		}
 		moving, removed := p.assignment.Reassigning(), p.unassigned(p.state.ISR)
-		if started == nil && (len(removed) > 0 || moving && !inSync(p)) {
+		if started == nil && (len(removed) > 0 || (moving && !inSync(p))) {
 			waiting, cancelled[p] = append(waiting, p), removed
 		}
 		if r.mayEnd(p) {

@@ -75,7 +75,8 @@ func (r *requestedElections) onRequest(request *kmsg.ElectLeadersRequest) {
 
 // electPreferred may call each and done in a later step. replies says that done answers a request.
 func (r *requestedElections) electPreferred(parts []*partition, replies bool, each func(outcome), done func()) {
-	r.afterDrain(parts, preferred, &Drain{limit: drainMax, replies: replies, then: func() {
+	left := func() []*partition { return r.existing(parts) }
+	r.afterDrain(left, preferred, &Drain{limit: drainMax, replies: replies, then: func() {
 		r.elect(filterPartitions(parts, func(p *partition) bool {
 			err := r.check(r.partition(p.tp), false)
 			if err != nil {

@@ -90,10 +90,11 @@ func (s *site) fault() string {
 	s.step(inquiryTicked{})
 	s.answerAll()
 	runs := func(id cluster.BrokerID) bool { return id >= 0 && s.machines[id-1].process == running }
-	members := p.state.ISR
-	if p.state.Eligible.MinEnd == 0 {
-		members = slices.Concat(members, p.state.Eligible.Replicas)
+	list := p.state.Eligible
+	proves := func(id cluster.BrokerID) bool {
+		return list.MinEnd != cluster.NoOffset && s.machines[id-1].end >= list.MinEnd
 	}
+	members := slices.Concat(p.state.ISR, filter(list.Replicas, proves))
 	if slices.ContainsFunc(members, runs) && !runs(p.state.Leader) {
 		return "a member runs, and the partition waits without a limit"
 	}

@@ -269,7 +269,7 @@ func (c *Controller) process(next item) {
 }
 
 func (c *Controller) step(next item) {
-	if c.core == nil || next.epoch != 0 && next.epoch != c.fence.Epoch {
+	if c.core == nil || (next.epoch != 0 && next.epoch != c.fence.Epoch) {
 		next.answer(next.refuse)
 		return
 	}
@@ -310,7 +310,8 @@ func (c *Controller) awaitChannels(awaited *answersAwaited) {
 	left.Store(int64(len(channels) + 1))
 	start := func(wait func()) {
 		c.runner.Do(func() {
-			if wait(); left.Add(-1) == 0 {
+			wait()
+			if left.Add(-1) == 0 {
 				close(awaited.done)
 			}
 		})

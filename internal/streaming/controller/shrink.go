@@ -13,6 +13,9 @@ import (
 //
 // Among understudy's brokers, one answer to this controller is enough: an inquiry also asks the replicas outside the ISR.
 // It cannot compare their logs with Apache's. So an ISR with Apache's broker needs a new answer each time.
+//
+// So does an ISR that becomes too small to commit sooner than in Kafka. The members that leave it stay eligible, and
+// their list needs the committed offset from the leader's answer. If the leader has failed with them, they stay in the ISR.
 
 // vouches reports whether a member of the ISR is known to have been alive recently enough.
 func (m *model) vouches(p *partition, id cluster.BrokerID) bool {
@@ -34,15 +37,24 @@ func (m *model) vouches(p *partition, id cluster.BrokerID) bool {
 	return self == nil || b.Epoch >= self.Epoch
 }
 
-// hold gives the next state the present ISR, unless a member vouches for its own. It reports whether that leaves
+// keepISR gives the next state the present ISR, unless a member vouches for its own. It reports whether that leaves
 // anything to write.
-func (m *model) hold(p *partition, next *cluster.PartitionState) (write bool) {
-	if len(next.ISR) == len(p.state.ISR) || !slices.Contains(p.state.ISR, next.Leader) ||
-		slices.ContainsFunc(next.ISR, func(id cluster.BrokerID) bool { return m.vouches(p, id) }) {
+func (m *model) keepISR(p *partition, next *cluster.PartitionState) (write bool) {
+	if len(next.ISR) == len(p.state.ISR) || !slices.Contains(p.state.ISR, next.Leader) {
+		return true
+	}
+	vouched := slices.ContainsFunc(next.ISR, func(id cluster.BrokerID) bool { return m.vouches(p, id) })
+	if vouched && !m.beginsListEarly(p, next) {
 		return true
 	}
 	next.ISR = p.state.ISR
 	return next.Leader != p.state.Leader
+}
+
+// beginsListEarly reports whether the next state has a new list of eligible replicas, with one that Kafka would keep in the ISR.
+func (m *model) beginsListEarly(p *partition, next *cluster.PartitionState) bool {
+	early := func(id cluster.BrokerID) bool { return m.leavesEarly(p, id) || !m.kafkaDrops(p, id) }
+	return !p.state.Eligible.Any() && slices.ContainsFunc(m.stillEligible(p, next).Replicas, early)
 }
 
 // withoutHold returns the state that a partition with a leader would have if its ISR were not held.
@@ -60,11 +72,17 @@ func (e *elections) askIfHeld(p *partition) {
 	}
 }
 
-// release shrinks the held ISRs in which a broker stays that has just shown that it is alive.
-func (m *membership) release(id cluster.BrokerID, parts []*partition, done func()) {
+// release shrinks the held ISRs in which a broker stays that has just shown that it is alive. committed has
+// the offsets that it has named as a leader; it is nil for one that stops, and cannot be asked again.
+func (m *membership) release(id cluster.BrokerID, parts []*partition, committed map[*partition]cluster.Offset, done func()) {
 	decide := func(p *partition) (cluster.PartitionState, bool, error) {
 		next, held := m.elections.withoutHold(p)
-		return next, held && slices.Contains(next.ISR, id), nil
+		write := held && slices.Contains(next.ISR, id)
+		if write && committed != nil && m.beginsListEarly(p, &next) {
+			next.Eligible = m.stillEligible(p, &next)
+			next.Eligible.MinEnd, write = committed[p]
+		}
+		return next, write, nil
 	}
 	parts = filterPartitions(parts, func(p *partition) bool {
 		_, write, _ := decide(p)

@@ -22,6 +22,7 @@ type partition struct {
 	announced  bool     // this controller has written a state, and told all replicas
 	inquiry    *inquiry // set while all replicas that could lead are suspect; see inquiry.go
 	cleared    clearance
+	reprieve   reprieve
 }
 
 func (p *partition) has(id cluster.BrokerID) bool {
@@ -94,6 +95,7 @@ type model struct {
 	// lingering has the times at which the sessions of some unregistered brokers would have ended: see linger.
 	lingering map[cluster.BrokerID]time.Time
 
+	minISR        func() int // Settings.MinISR
 	deletedEpochs registry.DeletedEpochs
 	standbyFloor  cluster.LeaderEpoch // see Controller.SetStandbyFloor
 }

@@ -59,7 +59,8 @@ func (m *membership) onHealth(summary health.Summary) {
 		was := b.live()
 		b.unresponsive = verdict.Of(b.Epoch)
 		replicas := verdict.Full(b.Epoch)
-		if b.full = replicas.Set(); (replicas == "") != (before.Full(b.Epoch) == "") {
+		b.full = replicas.Set()
+		if (replicas == "") != (before.Full(b.Epoch) == "") {
 			m.log(slog.LevelInfo, "room on a broker's disk changed", "broker", id, "handsOver", replicas != "")
 		}
 		if replicas != "" || summary.Links.Count(id) > 0 { // also if it was before: another broker may have recovered
@@ -74,6 +75,7 @@ func (m *membership) onHealth(summary health.Summary) {
 			m.log(slog.LevelInfo, "broker responds again", "broker", id, "brokerEpoch", b.Epoch)
 		}
 	}
+	m.reviewReprieves()
 	rest := func() { m.startup(recovered) }
 	if len(hindered) > 0 {
 		rest = func() {

@@ -297,11 +297,19 @@ func (w *world) answer(alive func(cluster.BrokerID) bool) {
 
 // acceptRoles is the answer of a broker that serves all its replicas.
 func acceptRoles(request *kmsg.LeaderAndISRRequest) *kmsg.LeaderAndISRResponse {
+	return acceptRolesAt(request, 80)
+}
+
+// acceptRolesAt names a committed offset where the request asks for one.
+func acceptRolesAt(request *kmsg.LeaderAndISRRequest, committed cluster.Offset) *kmsg.LeaderAndISRResponse {
 	response := request.ResponseKind().(*kmsg.LeaderAndISRResponse)
 	for _, states := range request.TopicStates {
 		answer := kmsg.LeaderAndISRResponseTopic{TopicID: states.TopicID}
 		for i := range states.PartitionStates {
 			answer.Partitions = append(answer.Partitions, kmsg.LeaderAndISRResponseTopicPartition{Partition: states.PartitionStates[i].Partition})
+			if _, asked := cluster.Tagged(&states.PartitionStates[i].UnknownTags, cluster.CommittedTag); asked {
+				answer.Partitions[i].UnknownTags.Set(cluster.CommittedTag, cluster.EncodeCommitted(committed))
+			}
 		}
 		response.Topics = append(response.Topics, answer)
 	}

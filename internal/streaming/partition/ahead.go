@@ -13,23 +13,17 @@ import (
 //   - While no follower has records of some age, the leader outruns them. The caller then delays acknowledgements.
 //   - If a follower's lag lasts, the leader has the partition's state say so, and the controller prefers other followers.
 //     If all lag, it replaces the leader no sooner than Kafka's would, and acknowledgements need no delay.
-//   - Before a planned election, the leader drains: it takes no such records until the followers have all. If they
-//     lag, it first paces the producers, so that this pause is short.
+//   - Before a planned election, the leader drains: it takes no such records until the followers have all.
 type lead struct {
-	end    cluster.Offset // after the last of the records
+	// end is after the last of the records. A leadership begins with its log end: it cannot tell which of the records
+	// that it has copied were acknowledged. due <= end.
+	end    cluster.Offset
 	due    cluster.Offset // after the last one that a follower should have by now
-	recent []leadMark     // the later ones
+	recent []leadMark     // the later ones, oldest first
 
 	scales      []scale            // of the followers that have lagged recently
-	aheadOf     []cluster.BrokerID // those whose scales are tipped
+	aheadOf     []cluster.BrokerID // exactly those whose scales are tipped
 	drainsUntil Instant
-	pace        pace
-}
-
-// pace limits the bytes that the ISR lacks. The limit falls evenly from their first count to nothing.
-type pace struct {
-	since, until Instant
-	first, room  int64
 }
 
 // scale counts the calls of Weigh at which a follower has lagged.
@@ -53,10 +47,9 @@ const (
 	calmCalls  = 10
 )
 
-// AppendedAlone notes the end and size of records with acks=1. The caller then calls Age.
-func (r *Replica) AppendedAlone(end cluster.Offset, size int, now Instant) {
+// AppendedAlone notes the end of records with acks=1. The caller then calls Age.
+func (r *Replica) AppendedAlone(end cluster.Offset, now Instant) {
 	l := &r.lead
-	l.pace.room -= int64(size)
 	if len(l.recent) == 0 || now-l.recent[len(l.recent)-1].at >= leadMarkEvery {
 		l.recent = append(l.recent, leadMark{at: now})
 	}
@@ -80,7 +73,7 @@ func (r *Replica) lags(id cluster.BrokerID) bool {
 
 // Outruns reports whether all followers in the ISR lack records that are due.
 func (r *Replica) Outruns() bool {
-	return !slices.ContainsFunc(r.isr.committed, func(id cluster.BrokerID) bool { return id != r.settings.Self && !r.lags(id) })
+	return !slices.ContainsFunc(r.isr.maximal(), func(id cluster.BrokerID) bool { return id != r.settings.Self && !r.lags(id) })
 }
 
 // Ahead reports whether the partition's state is known to say that this leader is ahead of its whole ISR.
@@ -108,7 +101,10 @@ func (r *Replica) Weigh(mayAdd bool) *Change {
 		} else {
 			s.weight, s.calm = s.weight-1, s.calm+1
 		}
-		if s.tipped = s.tipped && s.calm < calmCalls || mayAdd && s.weight == aheadAfter*calmCalls; s.tipped {
+		stays := s.tipped && s.calm < calmCalls
+		tips := mayAdd && s.weight == aheadAfter*calmCalls
+		s.tipped = stays || tips
+		if s.tipped {
 			l.aheadOf = append(l.aheadOf, s.id)
 		}
 		if s.weight > 0 {
@@ -122,8 +118,8 @@ func (r *Replica) Weigh(mayAdd bool) *Change {
 	return r.propose(restate, slices.Clone(r.isr.committed))
 }
 
-// Copied returns the offset below which the whole ISR has the records.
-func (r *Replica) Copied() cluster.Offset {
+// copiedByISR returns the offset below which the whole ISR has the records.
+func (r *Replica) copiedByISR() cluster.Offset {
 	copied := r.logEnd
 	for _, id := range r.isr.maximal() {
 		if id != r.settings.Self {
@@ -133,33 +129,12 @@ func (r *Replica) Copied() cluster.Offset {
 	return max(copied, r.highWatermark)
 }
 
-// pacedMax is how many appends can wait for the pace. More producers than that would let the backlog grow despite it.
-const pacedMax = 8
-
-// Pace is called regularly, with the bytes after Copied. It reports whether the ISR has the records that are due, or the
-// time is over. With too many producers, the drain begins early. It then lasts, so that no record overtakes a refused one.
-func (r *Replica) Pace(now Instant, backlog int64) (done bool) {
-	if r.Draining(now) || r.Paced(now) && r.waiting.len() >= pacedMax {
-		r.lead.drainsUntil = now.Add(cluster.DrainLease)
-	}
-	p := &r.lead.pace
-	if now >= p.until {
-		p.since, p.first = now, backlog
-	}
-	left := max(0, 1-float64(now-p.since)/float64(cluster.PaceTime))
-	p.until, p.room = now.Add(cluster.DrainLease), int64(left*float64(p.first))-backlog
-	return left == 0 || r.Copied() >= r.lead.due
-}
-
-// Paced reports whether acknowledgements have to wait for the next Pace.
-func (r *Replica) Paced(now Instant) bool { return now < r.lead.pace.until && r.lead.pace.room < 0 }
-
 // Drain has a leader take no records with acks=1 until an instant, or until it follows. It reports whether the whole ISR
 // has those that it took, and their producers are answered. The caller excludes appends.
 func (r *Replica) Drain(until Instant) (drained bool) {
 	r.lead.drainsUntil = until
 	unanswered := r.waiting.len() > 0 && r.waiting.entries[r.waiting.first].required <= r.lead.end
-	return r.highWatermark >= r.lead.end || !unanswered && r.Copied() >= r.lead.end
+	return r.highWatermark >= r.lead.end || (!unanswered && r.copiedByISR() >= r.lead.end)
 }
 
 // Draining reports whether the leader refuses records with acks=1.

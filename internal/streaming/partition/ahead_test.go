@@ -14,7 +14,7 @@ import (
 func outrunning(t *testing.T) *Replica {
 	r := leaderOf(t, 0, 1, 2, 3)
 	r.Appended(10, at(second))
-	r.AppendedAlone(10, 1000, second)
+	r.AppendedAlone(10, second)
 	if r.Age(second, time.Millisecond) || !r.Age(2*second, time.Millisecond) || !r.Outruns() {
 		t.Fatal("the records are not due after the limit, or before it")
 	}
@@ -103,60 +103,17 @@ func TestDrainWaitsForTheWholeISR(t *testing.T) {
 	}
 }
 
-func TestPaceLetsTheBacklogFallEvenly(t *testing.T) {
-	r := outrunning(t)
-	if r.Pace(2*second, 1000) || r.Paced(2*second) {
-		t.Fatal("it is done, or holds producers before they have added anything")
+func TestDrainWaitsForTheRecordsOfTheLastLeader(t *testing.T) {
+	r := leaderOf(t, 0, 1, 2, 3)
+	r.MakeFollower(assign(2, 6, 12, 1, 2, 3))
+	r.MakeLeader(assign(1, 7, 13, 1, 3), 0, 10, at(second))
+	fetched(r, 3, 8, second)
+	if r.Drain(3 * second) {
+		t.Error("drained, although broker 3 lacks two records")
 	}
-	r.Appended(11, at(2*second))
-	r.AppendedAlone(11, 100, 2*second)
-	for _, c := range []struct {
-		at          Instant
-		backlog     int64
-		paced, done bool
-	}{
-		{3 * second, 870, true, false},
-		{5 * second, 560, false, false},
-		{6 * second, 440, true, false},
-		{8 * second, 130, false, false},
-		{9 * second, 110, true, true},
-	} {
-		if done := r.Pace(c.at, c.backlog); done != c.done || r.Paced(c.at) != c.paced {
-			t.Errorf("%+v: done %t, paced %t", c, done, r.Paced(c.at))
-		}
-	}
-	if r.Paced(12 * second) {
-		t.Error("producers wait although the controller has gone")
-	}
-	fetched(r, 2, 10, 16*second)
-	if fetched(r, 3, 10, 16*second); !r.Pace(16*second, 100) {
-		t.Error("the followers have all that is due")
-	}
-}
-
-func TestTooManyProducersTurnThePaceIntoADrain(t *testing.T) {
-	r := outrunning(t)
-	r.Pace(2*second, 1000)
-	var waiters [pacedMax]int
-	for i := range waiters {
-		if r.Pace(2*second, 1100); r.Draining(2 * second) {
-			t.Fatalf("it refuses records while only %d appends wait", i)
-		}
-		r.Await(10, &waiters[i])
-	}
-	if r.Pace(2*second, 1100); !r.Draining(2 * second) {
-		t.Fatal("it still takes records")
-	}
-	for i := range waiters {
-		r.Forget(&waiters[i])
-	}
-	for now := 4 * second; now <= 8*second; now += 2 * second {
-		if r.Pace(now, 0); !r.Draining(now) {
-			t.Fatalf("after %v, a record could overtake a refused one", time.Duration(now))
-		}
-	}
-	if r.Draining(12 * second) {
-		t.Error("it refuses records although the controller has gone")
+	fetched(r, 3, 10, second)
+	if !r.Drain(3 * second) {
+		t.Error("not drained")
 	}
 }
 

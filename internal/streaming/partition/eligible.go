@@ -7,8 +7,9 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// While the state of a partition lists eligible replicas outside the ISR, the controller may elect them. So the leader
-// commits nothing, whatever its own min.insync.replicas is, until the controller has ended the list at its request.
+// While the state of a partition lists eligible replicas outside the ISR, the controller may elect them. So until the
+// controller has ended the list, the leader commits nothing, whatever its own min.insync.replicas is, and acknowledges
+// nothing with acks=1.
 
 // eligibleState is a leader's knowledge of that list.
 type eligibleState struct {
@@ -26,16 +27,15 @@ func (e *eligibleState) adopt(list cluster.Eligible, now Instant) {
 	e.Eligible, e.reviewed = list, false
 }
 
-// expired reports whether Kafka would have dropped the replicas for their silence.
-func (e *eligibleState) expired(now Instant, settings *Settings) bool {
-	return time.Duration(now-e.since) >= min(cluster.KafkaSession, settings.LagTimeMax)
-}
+// HasEligible reports whether the controller may elect a replica outside this leader's ISR.
+func (r *Replica) HasEligible() bool { return r.role == Leader && r.eligible.Any() }
 
 // AwaitsEligible reports whether an append with acks=all may begin in an ISR that is too small, and wait until silent
 // replicas return. In Kafka they would still be in the ISR.
 func (r *Replica) AwaitsEligible(minISR int, now Instant) bool {
 	e := &r.eligible
-	return e.Silent && !e.expired(now, r.settings) && len(r.isr.committed)+len(e.Replicas) >= r.effectiveMinISR(minISR)
+	inKafkasISR := e.Silent && time.Duration(now-e.since) < min(cluster.KafkaSession, r.settings.LagTimeMax)
+	return inKafkasISR && len(r.isr.committed)+len(e.Replicas) >= r.effectiveMinISR(minISR)
 }
 
 // AcknowledgedAlone notes that the records below end were written with acks=1 or 0. It returns a change to send, or nil.
@@ -44,25 +44,25 @@ func (r *Replica) AcknowledgedAlone(end cluster.Offset, env *Environment) *Chang
 	return r.ReviewEligible(env)
 }
 
-// ReviewEligible proposes a change of the list, or returns nil. The list ends if the ISR is large enough to commit.
-//
-// When Kafka would have dropped its members, it would wait for this leader and lose nothing. So from then on they must
-// show that they still have the committed records, and the first record that they lack with acks=1 ends the list.
+// MinEnd returns how far the log of an eligible replica has to go, or NoOffset if it may lack a record with acks=1 or 0.
+func (r *Replica) MinEnd() cluster.Offset {
+	if r.eligible.aloneTo > r.highWatermark {
+		return cluster.NoOffset
+	}
+	return max(r.highWatermark, r.ledFrom) // an earlier leader may have committed all that this one began with
+}
+
+// ReviewEligible proposes a change of the list, or returns nil. The list ends if the ISR is large enough to commit, or if
+// its replicas may lack a record with acks=1 or 0. Otherwise it gets the committed offset.
 func (r *Replica) ReviewEligible(env *Environment) *Change {
 	e := &r.eligible
 	if !e.Any() || r.role != Leader || e.reviewed || r.isr.pending != noChange {
 		return nil
 	}
-	short := func(id cluster.BrokerID) bool { // it has restarted, and Kafka would have dropped it for that
-		end := r.FollowerEnd(id)
-		return end != cluster.NoOffset && end < r.highWatermark
-	}
-	dropped := e.MinEnd != 0 || slices.ContainsFunc(e.Replicas, short) || e.expired(env.Now, r.settings)
-	committed := max(r.highWatermark, r.ledFrom) // an earlier leader may have committed all that this one began with
-	switch {
-	case r.EnoughReplicas(env.MinISR), dropped && e.aloneTo > r.highWatermark:
+	switch committed := r.MinEnd(); {
+	case r.EnoughReplicas(env.MinISR), committed == cluster.NoOffset:
 		r.isr.eligible = &cluster.Eligible{}
-	case dropped && e.MinEnd != committed:
+	case e.MinEnd != committed:
 		r.isr.eligible = &cluster.Eligible{Replicas: e.Replicas, MinEnd: committed}
 	default:
 		return nil

@@ -35,18 +35,12 @@ func TestLeaderReviewsTheEligibleReplicas(t *testing.T) {
 		event  func(*Replica) *Change
 		want   *cluster.Eligible
 	}{
-		"Kafka would still wait":     {0, tick(18 * second), nil},
-		"Kafka's session is over":    {0, tick(19 * second), proof},
-		"the replica has stopped":    {cluster.NoOffset, tick(second), proof},
-		"the offset is known":        {100, tick(99 * second), nil},
-		"acks=1 within Kafka's time": {0, acksOne(18 * second), nil},
-		"acks=1 after it":            {0, acksOne(19 * second), none},
-		"acks=1 after the report":    {100, acksOne(second), none},
-		"min.insync.replicas is 1":   {0, func(r *Replica) *Change { return r.ReviewEligible(at(second)) }, none},
-		"it returns with a short log": {0, func(r *Replica) *Change {
-			_, change := r.FollowerFetched(&FollowerFetch{Replica: 2, Offset: 40}, needingTwo(second))
-			return change
-		}, proof},
+		"the list is new":                {cluster.NoOffset, tick(second), proof},
+		"an earlier version has made it": {0, tick(second), proof},
+		"the offset is known":            {100, tick(99 * second), nil},
+		"acks=1 before the offset":       {cluster.NoOffset, acksOne(second), none},
+		"acks=1 after it":                {100, acksOne(second), none},
+		"min.insync.replicas is 1":       {100, func(r *Replica) *Change { return r.ReviewEligible(at(second)) }, none},
 	} {
 		var got *cluster.Eligible
 		if change := test.event(loneLeader(t, test.minEnd)); change != nil {

@@ -28,12 +28,14 @@ import (
 type isrState struct {
 	committed []cluster.BrokerID // in order of joining; never sorted
 	pending   pendingKind
+	sequence  uint64 // of the pending change; answers to earlier ones are ignored
+
+	// These describe the pending change. All are zero with noChange.
 	proposed  []cluster.BrokerID
-	sequence  uint64            // of the pending change; answers to earlier ones are ignored
-	refused   bool              // the controller refused the change; MaybeShrink repeats it
-	inDoubt   bool              // an attempt had no clear answer
-	withdrawn bool              // the leader asks for the committed set, but the proposed one still counts
-	eligible  *cluster.Eligible // see Change.Eligible
+	eligible  *cluster.Eligible // see Change.Eligible; only with restate
+	refused   bool              // no attempt is in flight, and MaybeShrink makes the next; it combines with both below
+	inDoubt   bool              // an attempt had no clear answer; it stays set until the change ends
+	withdrawn bool              // the leader asks for the committed set, but the proposed one still counts; implies expand and inDoubt
 
 	// Each change also says which followers lag (see lead).
 	proposedAheadOf []cluster.BrokerID
@@ -155,7 +157,7 @@ func (r *Replica) MaybeShrink(env *Environment) *Change {
 	keep := make([]cluster.BrokerID, 0, len(r.isr.committed))
 	for _, id := range r.isr.committed {
 		follower := r.remote(id)
-		if id == r.settings.Self || follower != nil && r.caughtUp(follower, env.Now) {
+		if id == r.settings.Self || (follower != nil && r.caughtUp(follower, env.Now)) {
 			keep = append(keep, id)
 		}
 	}
@@ -198,7 +200,7 @@ func (r *Replica) ChangeDone(sequence uint64, committed *cluster.PartitionState,
 		return false, nil // replaced by a LeaderAndIsr
 	}
 	// Our controllers send the state with a refusal for an old partition epoch; Apache's do not.
-	if err == nil || errors.Is(err, kerr.InvalidUpdateVersion) && committed.PartitionEpoch > r.partitionEpoch {
+	if err == nil || (errors.Is(err, kerr.InvalidUpdateVersion) && committed.PartitionEpoch > r.partitionEpoch) {
 		if committed.LeaderEpoch != r.leaderEpoch || committed.PartitionEpoch < r.partitionEpoch {
 			r.isr.refused = true
 			return false, nil
@@ -233,7 +235,7 @@ func (r *Replica) ChangeDone(sequence uint64, committed *cluster.PartitionState,
 			return false, r.currentChange()
 		}
 		r.isr.revert()
-		return r.advanceHighWatermark(env), nil
+		return r.advanceHighWatermark(env), r.ReviewEligible(env)
 	case stayPending:
 		r.isr.refused = true
 		return false, nil

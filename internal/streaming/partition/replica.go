@@ -59,8 +59,8 @@ type Environment struct {
 // silent reports whether no fetch of this partition is to be expected. A follower that cannot learn of the current
 // epoch still fetches other partitions.
 func (r *Replica) silent(follower *remote, env *Environment) bool {
-	return env.Silent != nil && env.Silent(follower.id) ||
-		follower.fetchedIn < r.leaderEpoch && env.Untold != nil && env.Untold(follower.id)
+	return (env.Silent != nil && env.Silent(follower.id)) ||
+		(follower.fetchedIn < r.leaderEpoch && env.Untold != nil && env.Untold(follower.id))
 }
 
 // Assignment is the state of a partition in a LeaderAndIsr.
@@ -191,6 +191,7 @@ func (r *Replica) MakeLeader(assignment *Assignment, logStart, logEnd cluster.Of
 	r.logEnd = logEnd
 	if !wasLeader {
 		r.ledSince, r.ledFrom, r.eligible = assignment.LeaderEpoch, logEnd, eligibleState{}
+		r.lead.end = logEnd
 		r.clampHighWatermark(logStart, logEnd)
 		r.epochBeginSaved = r.highWatermark == logEnd || len(r.replicas) == 1
 	}
@@ -348,7 +349,7 @@ func (r *Replica) advanceHighWatermark(env *Environment) bool {
 			candidate = follower.logEnd
 		}
 	}
-	if candidate <= r.highWatermark || !r.epochBeginSaved && candidate <= r.ledFrom {
+	if candidate <= r.highWatermark || (!r.epochBeginSaved && candidate <= r.ledFrom) {
 		return false
 	}
 	r.highWatermark = candidate
@@ -388,14 +389,14 @@ func (r *Replica) EnoughReplicas(minISR int) bool {
 // caughtUp reports whether a follower is level with the leader, or was so within the lag time.
 func (r *Replica) caughtUp(follower *remote, now Instant) bool {
 	return follower.logEnd == r.logEnd ||
-		follower.lastCaughtUp != never && now-follower.lastCaughtUp <= Instant(r.settings.LagTimeMax)
+		(follower.lastCaughtUp != never && now-follower.lastCaughtUp <= Instant(r.settings.LagTimeMax))
 }
 
 // InSyncForKafka reports whether a follower is in the ISR, or has left it sooner than the lag time requires.
 func (r *Replica) InSyncForKafka(id cluster.BrokerID, now Instant) bool {
 	follower := r.remote(id)
 	return slices.Contains(r.isr.committed, id) ||
-		follower != nil && max(follower.caughtUpBefore, follower.lastCaughtUp) >= now.Add(-r.settings.LagTimeMax)
+		(follower != nil && max(follower.caughtUpBefore, follower.lastCaughtUp) >= now.Add(-r.settings.LagTimeMax))
 }
 
 // FollowerFetch is one fetch of a follower. Its offset is the end of the follower's log.

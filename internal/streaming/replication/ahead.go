@@ -4,10 +4,10 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
 )
@@ -38,10 +38,11 @@ func (m *Manager) weighLeads() {
 	status, effects := m.standing.status.Load(), takeEffects()
 	for _, h := range hosts {
 		h.mu.Lock()
-		h.replica.Age(m.now(), confirmationLimit(status))
+		h.replica.Age(m.now(), admission.ConfirmationLimit(status))
 		effects.submit(h, h.replica.Weigh(h.mayStayLocked(status)))
-		h.ahead.Store(h.replica.Ahead())
-		if h.weighed = false; h.replica.Weighing() && !h.stopped {
+		h.publishLocked()
+		h.weighed = false
+		if h.replica.Weighing() && !h.stopped {
 			h.weighLocked()
 		}
 		h.mu.Unlock()
@@ -55,31 +56,8 @@ func (h *hosted) mayStayLocked(status *health.Status) bool {
 	confirms := func(id cluster.BrokerID) bool {
 		return id != m.config.Self && m.activity.unconfirmedFor(id, m.now()) < 2*tickInterval
 	}
-	return status.Standing == cluster.Trusted && !status.Contested || status.Unopposed || slices.ContainsFunc(h.replica.ISR(), confirms)
-}
-
-// pace answers cluster.PaceTimestamp.
-func (h *hosted) pace() error {
-	h.mu.Lock()
-	copied := h.replica.Copied()
-	h.mu.Unlock()
-	backlog := h.log.BytesFrom(copied)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.replica.IsLeader() && !h.replica.Pace(h.m.now(), backlog) {
-		return kerr.OffsetNotAvailable
-	}
-	return nil
-}
-
-// holdLocked adds the pace to the gate's hold. The pace takes only half of a request's time, because a producer repeats
-// its records after a timeout.
-func (op *appendOp) holdLocked(h *hosted, d doubt) time.Duration {
-	hold := h.holdLocked(d)
-	if hold == 0 && op.request.Timeout > op.reserve && h.replica.Paced(op.m.now()) {
-		return min(unconfirmedMax, op.reserve)
-	}
-	return hold
+	undisputed := status.Standing == cluster.Trusted && !status.Contested
+	return undisputed || status.Unopposed || slices.ContainsFunc(h.replica.ISR(), confirms)
 }
 
 // drain answers cluster.DrainTimestamp.
@@ -88,20 +66,12 @@ func (h *hosted) drain() error {
 	defer h.role.Unlock()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.replica.IsLeader() && !h.replica.Drain(h.m.now().Add(cluster.DrainLease)) {
+	until := h.m.now().Add(cluster.DrainLease)
+	if h.m.leaving.Load() { // a controller that fails may have held the election
+		until = math.MaxInt64
+	}
+	if h.replica.IsLeader() && !h.replica.Drain(until) {
 		return kerr.OffsetNotAvailable
 	}
 	return nil
-}
-
-// refusalDelay lets a few retries outlast a long drain. It also delays the later responses on the producer's connection.
-const refusalDelay = 2 * time.Second
-
-// refuseLaterLocked refuses a part during a drain. The answer waits for the next leader, because some producers give a
-// record up after three retries within 0.3 s.
-func (op *appendOp) refuseLaterLocked(part int, h *hosted) {
-	op.refuse(part, errNotLeader)
-	op.open.Add(1)
-	op.tokens[part], op.hold = appendToken{op: op, part: part, refused: true}, max(op.hold, min(refusalDelay, op.request.Timeout/2))
-	h.replica.Await(math.MaxInt64, &op.tokens[part])
 }

@@ -3,6 +3,7 @@ package replication
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -10,15 +11,26 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 )
 
+// An append has these steps. Package admission decides at each whether it continues, from the facts of admit.go.
+//
+//	receive  the request pauses if its disks are behind
+//	arrive   each part is checked without the partition's locks, which a write to a hung disk may hold
+//	write    it is checked under the role lock, and goes into the log before that lock is released
+//	confirm  acks=all waits for the high watermark; acks=1 does, too, but only for as long as a rule says
+//	answer   the right to lead is checked once more
+//
+// A part that is refused before its write is not in the log. After any later error, it may be.
+
 // Values of AppendRequest.Acks.
 const (
-	AcksNone   int16 = 0
-	AcksLeader int16 = 1
-	AcksAll    int16 = -1
+	AcksNone   = admission.AcksNone
+	AcksLeader = admission.AcksLeader
+	AcksAll    = admission.AcksAll
 )
 
 // appendOp is an append request in progress. With acks=all, every appended part has a token in its
@@ -31,8 +43,7 @@ type appendOp struct {
 	tokens  []appendToken
 	done    func([]AppendResult)
 	entry   wheelEntry
-	hold    time.Duration // with acks=1, until the gate is asked again
-	reserve time.Duration // of request.Timeout; see holdLocked
+	hold    time.Duration // with acks=1, until admission is asked again
 
 	// open counts the parts whose outcome is not known, and the loop over the parts.
 	open     atomic.Int32
@@ -52,7 +63,7 @@ type appendToken struct {
 	op        *appendOp
 	part      int
 	completed bool
-	refused   bool // see refuseLaterLocked
+	refusal   error // see refuseLaterLocked; nil: the part is in the log
 	doubt     doubt
 }
 
@@ -60,7 +71,7 @@ type appendToken struct {
 // Append returns, and possibly on another goroutine. It gets a result for each of Parts, and owns
 // the results. With Acks 0 they only show whether the leader has appended the records.
 func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
-	op := &appendOp{m: m, request: request, done: done, reserve: request.Timeout / 2}
+	op := &appendOp{m: m, request: request, done: done}
 	if len(request.Parts) == 1 {
 		op.results, op.hosts, op.tokens = op.single.result[:], op.single.host[:], op.single.token[:]
 	} else {
@@ -87,8 +98,8 @@ func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
 			op.refuse(i, m.notHosted(request.Parts[i].TP))
 			continue
 		}
-		if err := h.admit(request.Origin, request.Acks); err != nil {
-			op.refuse(i, err)
+		if verdict := op.arrive(h); verdict.Err != nil {
+			op.refuse(i, verdict.Err)
 			continue
 		}
 		if err := m.CheckOrder(&request.Parts[i], h.log); err != nil {
@@ -122,35 +133,22 @@ func (m *Manager) notHosted(tp cluster.TopicPartition) error {
 // end before the batch is in the log. Decompression comes first, so that no election waits for it.
 func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effects) {
 	batches := h.log.Validate(op.request.Parts[part].Records, op.request.Origin, nowMs)
-	noRoom := op.request.Origin != commitlog.Coordinator && h.dependsOnFullFollower()
+	noRoom := h.dependsOnFullFollower()
 	h.role.RLock()
 	defer h.role.RUnlock()
 
-	alone := op.request.Acks == AcksLeader && op.request.Origin == commitlog.Client
 	h.mu.Lock()
-	if alone && h.usableLocked() == nil && h.replica.Draining(op.m.now()) {
-		op.refuseLaterLocked(part, h)
+	verdict := op.m.verdicts.count(admission.Write(op.writingLocked(part, h, noRoom)))
+	if verdict.Err != nil {
+		op.refuse(part, verdict.Err)
+		if verdict.Wait > 0 {
+			op.refuseLaterLocked(part, h, verdict)
+		}
 		h.mu.Unlock()
 		return
 	}
-	err := h.usableLocked()
-	switch {
-	case err != nil:
-	case !h.replica.IsLeader(), h.held.Load():
-		err = errNotLeader
-	case op.request.Origin == commitlog.Standby && (!op.m.closed.Load() || op.request.Parts[part].InEpoch != h.replica.LeaderEpoch()):
-		err = errNotLeader
-	case op.request.Origin != commitlog.Standby && op.m.closed.Load() && cluster.RulesOf(h.tp.Topic).Copied():
-		err = ErrClosed
-	case noRoom, op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR) && !h.replica.AwaitsEligible(h.minISR, h.m.now()):
-		err = kerr.NotEnoughReplicas
-	}
 	epoch, repairable := h.replica.LeaderEpoch(), len(h.replica.Replicas()) > 1
 	h.mu.Unlock()
-	if err != nil {
-		op.refuse(part, err)
-		return
-	}
 
 	writing := h.beginWrite()
 	info, err := h.log.AppendValidated(batches, commitlog.AppendOptions{
@@ -193,12 +191,12 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		h.log.AcknowledgedAlone(info.Last + 1)
 		effects.submit(h, h.replica.AcknowledgedAlone(info.Last+1, &env))
 	}
-	if alone {
-		h.replica.AppendedAlone(info.Last+1, len(op.request.Parts[part].Records), env.Now)
+	if op.request.Acks == AcksLeader && op.request.Origin == commitlog.Client {
+		h.replica.AppendedAlone(info.Last+1, env.Now)
 	}
 	if op.request.Acks == AcksLeader {
 		token.doubt = op.m.doubt()
-		hold = op.holdLocked(h, token.doubt)
+		hold = op.m.verdicts.count(h.confirmLocked(token.doubt)).Wait
 	}
 	if op.request.Acks == AcksAll || hold > 0 {
 		op.open.Add(1)
@@ -211,6 +209,14 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 func (op *appendOp) refuse(part int, err error) {
 	op.m.NoteRefusal(&op.request.Parts[part], err)
 	op.results[part] = failedAppend(err)
+}
+
+// refuseLaterLocked delays the answer to a refused part: until there is another leader, or for the verdict's time.
+func (op *appendOp) refuseLaterLocked(part int, h *hosted, verdict admission.Verdict) {
+	op.open.Add(1)
+	op.tokens[part] = appendToken{op: op, part: part, refusal: verdict.Err}
+	op.hold = max(op.hold, min(verdict.Wait, op.request.Timeout/2))
+	h.replica.Await(math.MaxInt64, &op.tokens[part])
 }
 
 func failedAppend(err error) AppendResult {
@@ -243,7 +249,7 @@ func (op *appendOp) close() {
 	}
 }
 
-// expire ends the parts that still wait with REQUEST_TIMED_OUT. With acks=1 it comes earlier, and asks the gate again.
+// expire ends the parts that still wait with REQUEST_TIMED_OUT. With acks=1 it comes earlier, and asks admission again.
 func (op *appendOp) expire() {
 	op.request.Timeout -= op.hold
 	op.hold = 0
@@ -254,18 +260,21 @@ func (op *appendOp) expire() {
 		}
 		h, err, hold := op.hosts[i], error(kerr.RequestTimedOut), time.Duration(0)
 		h.mu.Lock()
-		if token.refused {
-			err = errNotLeader
+		if token.refusal != nil {
+			err = token.refusal
 		} else if op.request.Acks == AcksLeader && h.replica.IsLeader() {
-			if hold = op.holdLocked(h, op.m.doubt()); hold == 0 {
+			hold = h.confirmLocked(op.m.doubt()).Wait
+			if hold == 0 {
 				err = nil
 			}
 		}
-		if hold = min(hold, op.request.Timeout); hold <= 0 {
+		hold = min(hold, op.request.Timeout)
+		if hold <= 0 {
 			h.replica.Forget(token)
 		}
 		h.mu.Unlock()
-		if op.hold = max(op.hold, hold); hold <= 0 {
+		op.hold = max(op.hold, hold)
+		if hold <= 0 {
 			token.complete(err)
 		}
 	}
@@ -279,37 +288,26 @@ func (op *appendOp) finish() {
 		return
 	}
 	op.m.wheel.remove(&op.entry)
-	op.answerOrHold()
-}
-
-// answerOrHold lets an acknowledgement wait for the confirmation after a pause. A refusal would gain nothing by that.
-func (op *appendOp) answerOrHold() {
-	r := &op.m.right
-	if r.detectPause(); !r.unconfirmed() || !op.storedAny() || !r.afterPause(op.request.Origin, op.answerOrHold) {
-		op.answer()
-	}
-}
-
-func (op *appendOp) storedAny() bool {
-	for i, h := range op.hosts {
-		if op.results[i].Err == nil && h.log.Failed() == nil {
-			return true
-		}
-	}
-	return false
+	op.answer()
 }
 
 // answer checks the right to lead at this time: a broker that may have been replaced acknowledges nothing, even if the
 // records are committed.
 func (op *appendOp) answer() {
-	for i := range op.results {
-		result := &op.results[i]
-		h := op.hosts[i]
-		if result.Err == nil {
-			result.Err = h.mayLead()
+	for i, h := range op.hosts {
+		if op.results[i].Err != nil {
+			continue
 		}
-		if errors.Is(result.Err, errNotLeader) {
-			result.Leader = op.m.LeaderOf(op.request.Parts[i].TP)
+		verdict := op.m.verdicts.count(admission.Answer(op.answering(h)))
+		if verdict.Wait > 0 {
+			op.m.right.afterPause(op.answer)
+			return
+		}
+		op.results[i].Err = verdict.Err
+	}
+	for i := range op.results {
+		if errors.Is(op.results[i].Err, errNotLeader) {
+			op.results[i].Leader = op.m.LeaderOf(op.request.Parts[i].TP)
 		}
 	}
 	op.done(op.results)

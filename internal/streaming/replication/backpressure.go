@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/fetcher"
 )
@@ -22,5 +23,5 @@ func (m *Manager) slowProducer(request *AppendRequest) {
 			pause += h.log.Backpressure(len(request.Parts[i].Records))
 		}
 	}
-	fetcher.PauseForDisk(context.Background(), m.background, pause)
+	fetcher.PauseForDisk(context.Background(), m.background, m.verdicts.count(admission.Receive(pause)).Wait)
 }

@@ -92,6 +92,7 @@ func (w *roleWork) carryOutLocked() *kmsg.LeaderAndISRResponse {
 	w.decideAll(response)
 	w.makeLeaders()
 	w.makeFollowers()
+	w.tellCommitted(response)
 	w.effects.run()
 	m.unhosted.wake()
 	m.right.wakeAwaiting()
@@ -159,6 +160,28 @@ func (c *controlRequests) forgetUnreadLocked(tp cluster.TopicPartition) {
 			topic.PartitionStates = slices.DeleteFunc(topic.PartitionStates, func(state kmsg.LeaderAndISRRequestTopicPartition) bool {
 				return topic.Topic == tp.Topic && state.Partition == tp.Partition
 			})
+		}
+	}
+}
+
+// tellCommitted answers cluster.CommittedTag for the partitions that this broker leads in the request's epoch.
+func (w *roleWork) tellCommitted(response *kmsg.LeaderAndISRResponse) {
+	for i := range response.Topics {
+		topic := &w.request.TopicStates[i]
+		for p := range topic.PartitionStates {
+			state := &topic.PartitionStates[p]
+			if _, asked := cluster.Tagged(&state.UnknownTags, cluster.CommittedTag); !asked {
+				continue
+			}
+			h := w.m.partitions.get(cluster.TopicPartition{Topic: topic.Topic, Partition: state.Partition})
+			if h == nil {
+				continue
+			}
+			h.mu.Lock()
+			if h.replica.IsLeader() && int32(h.replica.LeaderEpoch()) == state.LeaderEpoch {
+				response.Topics[i].Partitions[p].UnknownTags.Set(cluster.CommittedTag, cluster.EncodeCommitted(h.replica.MinEnd()))
+			}
+			h.mu.Unlock()
 		}
 	}
 }

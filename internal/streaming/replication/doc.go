@@ -2,8 +2,9 @@
 // and StopReplica, appends for producers, reads for consumers and followers, fetches from other
 // leaders, and asks the controller for ISR changes (AlterPartition).
 //
-// Package partition has the rules of one replica, and is deterministic. This package adds the
-// locks, logs and time. Packages fetcher and repair bring the records of other brokers.
+// Package partition has the rules of one replica, and package admission those for an append. Both are
+// deterministic. This package adds the locks, logs and time.
+// Packages fetcher and repair bring the records of other brokers.
 //
 // # Locks
 //

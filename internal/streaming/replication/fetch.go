@@ -89,7 +89,7 @@ func (m *Manager) Fetch(request FetchRequest, done func([]FetchResult)) (cancel 
 	if remote { // as in Kafka
 		op.request.MaxWait, op.request.MinBytes = m.tier.FetchWait(), max(request.MinBytes, 1)
 	}
-	if op.request.MaxWait <= 0 || len(parts) == 0 && session == nil || m.right.closed.Load() || op.canComplete(parts, views) {
+	if op.request.MaxWait <= 0 || (len(parts) == 0 && session == nil) || m.right.closed.Load() || op.canComplete(parts, views) {
 		op.answer(parts, views)
 		return func() {}
 	}
@@ -268,7 +268,7 @@ func (op *fetchOp) canComplete(parts []FetchPart, views []view) bool {
 	available := 0
 	for i := range views {
 		v := &views[i]
-		if v.err != nil && !v.awaited || v.diverging != nil || v.nearReader != nil {
+		if (v.err != nil && !v.awaited) || v.diverging != nil || v.nearReader != nil {
 			return true
 		}
 		part := &parts[i]
@@ -283,7 +283,7 @@ func (op *fetchOp) canComplete(parts []FetchPart, views []view) bool {
 			return true
 		}
 	}
-	return op.request.MinBytes <= 0 || op.m.tier != nil && op.remoteIsReady(parts, views)
+	return op.request.MinBytes <= 0 || (op.m.tier != nil && op.remoteIsReady(parts, views))
 }
 
 // findEmpty finds the parts of which compaction has left only batches without records. The consumer

@@ -80,7 +80,7 @@ func (f *follower) Throttle() time.Duration { return f.m.throttles.pause(f.hoste
 // Ends reports whether only the next LeaderAndIsr can resolve an error.
 func (f *follower) Ends(err error) bool {
 	return errors.Is(err, errUnfollowed) || errors.Is(err, errBroken) || errors.Is(err, kerr.FencedLeaderEpoch) ||
-		errors.Is(err, kerr.KafkaStorageError) && f.log.Failed() != nil
+		(errors.Is(err, kerr.KafkaStorageError) && f.log.Failed() != nil)
 }
 
 // Position returns the log's end. Usually the log has no later epoch than the leader's. If ZooKeeper's data went

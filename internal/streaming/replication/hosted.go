@@ -40,10 +40,11 @@ type hosted struct {
 	// confirmedDoubt is the last doubt (standing.doubts) after which the followers have taken an append.
 	confirmedDoubt atomic.Uint64
 
-	durable    atomic.Bool // flush.messages=1; see durable.go
-	held       atomic.Bool // it is elected, and serves nothing yet; see tier_restore.go
-	ahead      atomic.Bool // partition.Replica.Ahead
-	lowerStart atomic.Pointer[lowerStart]
+	durable     atomic.Bool // flush.messages=1; see durable.go
+	held        atomic.Bool // it is elected, and serves nothing yet; see tier_restore.go
+	ahead       atomic.Bool // partition.Replica.Ahead; see publishLocked
+	hasEligible atomic.Bool // partition.Replica.HasEligible; the same
+	lowerStart  atomic.Pointer[lowerStart]
 
 	unthrottledUntil atomic.Int64 // Manager.now; see noteLevelLocked
 
@@ -137,6 +138,12 @@ func (h *hosted) leaderHintLocked() LeaderHint {
 	return LeaderHint{Leader: h.replica.Leader(), Epoch: h.replica.LeaderEpoch()}
 }
 
+// publishLocked follows a change of a leader's state. Some of its readers must not wait for the partition's lock.
+func (h *hosted) publishLocked() {
+	h.ahead.Store(h.replica.Ahead())
+	h.hasEligible.Store(h.replica.HasEligible())
+}
+
 // usableLocked is the first check of every access.
 func (h *hosted) usableLocked() error {
 	switch {
@@ -201,7 +208,7 @@ func (h *hosted) changeDone(change *partition.Change, committed *cluster.Partiti
 	if moved {
 		h.highWatermarkMovedLocked(effects)
 	}
-	h.ahead.Store(h.replica.Ahead())
+	h.publishLocked()
 	h.flushIfExposedLocked()
 	effects.submit(h, again)
 	h.waiters.wakeSessions(effects)

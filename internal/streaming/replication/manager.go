@@ -34,6 +34,7 @@ type Manager struct {
 	right       leadershipRight
 	standing    standing
 	refused     refusedBatches
+	verdicts    verdictCounts
 	disks       disks
 	full        atomic.Pointer[FullReplicas]
 	activity    fetchActivities
@@ -67,6 +68,7 @@ func newManager(config Config, runner background.Runner) *Manager {
 	m.wheel = newWheel(m.since, runner)
 	m.partitions.byTP, m.partitions.byTopic = map[cluster.TopicPartition]*hosted{}, map[string]map[int32]*hosted{}
 	m.fetchers = m.newFetchers()
+	m.verdicts = newVerdictCounts()
 	m.configs.m = m
 	m.right.m = m
 	m.standing.trustedUntil.Store(math.MaxInt64)

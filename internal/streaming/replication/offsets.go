@@ -157,10 +157,7 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 	if err != nil {
 		return failed(err)
 	}
-	switch part.Timestamp {
-	case cluster.PaceTimestamp:
-		return failed(h.pace())
-	case cluster.DrainTimestamp:
+	if part.Timestamp == cluster.DrainTimestamp {
 		return failed(h.drain())
 	}
 	h.mu.Lock()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/metadata"
@@ -73,12 +74,12 @@ func (m *Manager) running() time.Duration { return time.Duration(m.now()) - m.Pa
 
 // holds reports whether later batches still have to wait for this one.
 func (r *refusedBatch) holds(tp cluster.TopicPartition, image *metadata.Image, now time.Duration) bool {
-	if errors.Is(r.cause, ErrClosed) { // the source may have stored the batch
+	if errors.Is(r.cause, admission.ErrClosed) { // the source may have stored the batch
 		return now < r.at+shortRefusal
 	}
 	state, known := image.Partition(tp)
 	sameEpoch := known && r.topicID == image.TopicID(tp.Topic) && r.leaderEpoch == state.LeaderEpoch
-	return now < r.at+shortRefusal || sameEpoch && now < r.at+longRefusal && r.heldBack < heldBackMax
+	return now < r.at+shortRefusal || (sameEpoch && now < r.at+longRefusal && r.heldBack < heldBackMax)
 }
 
 // later returns the error for later batches. A producer that has given the first one up needs to learn of the gap.
@@ -133,13 +134,11 @@ func (m *Manager) NoteRefusal(part *AppendPart, err error) {
 // CheckOrder returns an error if a part would overtake a batch that was refused. Append calls it, and so does a
 // caller that waits before it appends. The error is not for NoteRefusal: the refusals would never end.
 func (m *Manager) CheckOrder(part *AppendPart, log *commitlog.Log) error {
-	if m.closed.Load() {
-		return nil // the part gets ErrClosed; the earlier batches have gone to the source
+	facts := admission.Ordering{Closed: m.closed.Load()}
+	if first, found := m.earlier(part); found {
+		facts.Refused, facts.KnownProducer = first.later(m.running()), log.Producers().Knows(part.Sequenced.ProducerID())
 	}
-	if first, found := m.earlier(part); found && !log.Producers().Knows(part.Sequenced.ProducerID()) {
-		return first.later(m.running())
-	}
-	return nil
+	return m.verdicts.count(admission.Order(facts)).Err
 }
 
 // gapError returns the error for a part that its log has found to be out of sequence.

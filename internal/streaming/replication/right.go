@@ -6,11 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
+	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/partition"
 )
 
@@ -63,10 +61,9 @@ func (r *leadershipRight) returning(h *hosted) bool {
 	return len(state.Replicas) <= 1 && r.before(&r.awaitUntil)
 }
 
-// await keeps a client's records out of the log while the right is returning. Records that are written and then refused
-// would be doubled.
-func (r *leadershipRight) await(h *hosted, origin commitlog.Origin) {
-	for origin == commitlog.Client && r.returning(h) {
+// await waits while the right is returning.
+func (r *leadershipRight) await(h *hosted) {
+	for r.returning(h) {
 		r.mu.Lock()
 		if r.awaiting == nil {
 			r.awaiting = make(chan struct{})
@@ -89,15 +86,20 @@ func (r *leadershipRight) wakeAwaiting() {
 	}
 }
 
-// afterPause takes an answer that waits for the confirmation after a pause, and calls it later. That usually takes one
-// round trip. A refusal would double the records that are already in the log.
-func (r *leadershipRight) afterPause(origin commitlog.Origin, answer func()) (taken bool) {
+// confirming reports whether the confirmation after a pause is still expected. It usually takes one round trip.
+func (r *leadershipRight) confirming() bool { return r.unconfirmed() && r.before(&r.holdUntil) }
+
+// afterPause calls answer when that confirmation has come, or is no longer expected.
+func (r *leadershipRight) afterPause(answer func()) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	if taken = origin == commitlog.Client && r.unconfirmed() && r.before(&r.holdUntil); taken {
+	waits := r.confirming()
+	if waits {
 		r.held = append(r.held, answer)
 	}
-	return taken
+	r.mu.Unlock()
+	if !waits {
+		answer()
+	}
 }
 
 // release calls the answers that have waited. They may wait again.
@@ -115,8 +117,10 @@ func (r *leadershipRight) release() {
 // lost reports whether the session has ended in which h got its role, or h was overtaken. Then others may have led
 // for a long time, and a client would take an old high watermark for the end of the partition.
 func (r *leadershipRight) lost(h *hosted) bool {
-	return r.losses.Load() > h.confirmedLoss.Load() || h.overtakenIn.Load() > h.confirmedIn.Load()
+	return r.losses.Load() > h.confirmedLoss.Load() || h.overtaken()
 }
+
+func (h *hosted) overtaken() bool { return h.overtakenIn.Load() > h.confirmedIn.Load() }
 
 func (r *leadershipRight) close() { r.closed.Store(true) }
 
@@ -144,18 +148,9 @@ func (m *Manager) Follows(tp cluster.TopicPartition) bool {
 	return !h.replica.IsLeader()
 }
 
-// leadershipError does the checks of mayLead except that of the clock. A leader whose log has failed must not
-// acknowledge either: the high watermark counts the leader among the replicas that have the
-// records.
+// leadershipError does the checks of mayLead except that of the clock.
 func (h *hosted) leadershipError() error {
-	switch {
-	case h.log.Failed() != nil:
-		return kerr.KafkaStorageError
-	case !h.m.right.granted(h):
-		return errNotLeader
-	default:
-		return nil
-	}
+	return admission.Answer(admission.Answering{DiskFailed: h.log.Failed() != nil, HasRight: h.m.right.granted(h)}).Err
 }
 
 const (

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 
@@ -156,7 +157,7 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 	decision, err := partition.Decide(m.config.Self, current, role, logID, id, &next.assignment)
 	if errors.Is(err, kerr.InconsistentTopicID) {
 		// A replica that began in this registration has missed no deletion, so the request is the outdated one.
-		if next.host != nil && next.host.since >= w.brokerEpoch || !startsCopy(m.config.Self, &next.assignment) {
+		if (next.host != nil && next.host.since >= w.brokerEpoch) || !startsCopy(m.config.Self, &next.assignment) {
 			return m.otherTopic(tp, id, logID)
 		}
 		if err := m.setAside(tp, current, func() error { return m.config.Logs.SetAside(tp) }); err != nil {
@@ -337,12 +338,17 @@ func (w *roleWork) makeLeader(t *transition) {
 	if !accepted {
 		return
 	}
-	if h.ahead.Store(false); h.replica.Weighing() {
+	if !wasLeader && m.leaving.Load() { // it is about to hand over again, and may have no time left for a backlog
+		h.replica.Drain(math.MaxInt64)
+	}
+	h.publishLocked()
+	if h.replica.Weighing() {
 		h.weighLocked()
 	}
 	h.noteLevelLocked(true, env.Now)
 	serving := wasLeader && !h.held.Load()
-	if h.held.Store(holds && !serving); h.held.Load() {
+	h.held.Store(holds && !serving)
+	if h.held.Load() {
 		m.tier.Wake()
 	} else if err := h.beginEpochLocked(serving, end); err != nil {
 		*t.code = refusal.Code(err)

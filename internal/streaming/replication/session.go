@@ -134,10 +134,12 @@ func (s *FetchSession) next(body *kmsg.FetchRequest, byID bool, now time.Time) (
 	if len(s.all) == 0 {
 		return &sessionFetch{}, nil
 	}
-	if s.countLocked(); s.sessions.partitions.Load() > s.sessions.PartitionsMax {
+	s.countLocked()
+	if s.sessions.partitions.Load() > s.sessions.PartitionsMax {
 		return nil, kerr.FetchSessionIDNotFound // the client sends a full request, and gets no session
 	}
-	if s.epoch++; s.epoch <= 0 {
+	s.epoch++
+	if s.epoch <= 0 {
 		s.epoch = 1
 	}
 	if epoch := body.ReplicaState.Epoch; epoch != s.brokerEpoch { // every partition's leader needs it

@@ -68,7 +68,7 @@ func (t *FetchSessions) open(version int16, body *kmsg.FetchRequest, follower bo
 		return nil, kerr.FetchSessionIDNotFound
 	}
 	fetch, err := session.next(body, byID, now)
-	if errors.Is(err, kerr.FetchSessionIDNotFound) || err == nil && fetch.session == nil {
+	if errors.Is(err, kerr.FetchSessionIDNotFound) || (err == nil && fetch.session == nil) {
 		t.remove(session.id)
 	}
 	if err == nil {

@@ -1,19 +1,12 @@
 package replication
 
 import (
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/record"
-	"understudy/internal/streaming/refusal"
 )
 
 // To replication, a standby's copy is a producer that brings its offsets: see commitlog.Standby.
-
-// ErrClosed refuses a write to a standby or a fenced cluster. Producers retry, so one that arrives early in a switch
-// loses nothing.
-var ErrClosed = refusal.New(kerr.NotEnoughReplicas, `This cluster takes no writes: it is a standby, or fenced. See "understudy standby status".`)
 
 // SetClosed decides whether only a standby's copy writes, or only producers and coordinators. When it returns, no
 // append of the other kind is in progress.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 )
@@ -24,7 +25,7 @@ func TestOnlyTheCopyWritesWhileClosed(t *testing.T) {
 		t.Error("the copy writes to an active cluster")
 	}
 	m.SetClosed(true)
-	if err := c.await(c.produce(1, t0, AcksLeader, "b")).Err; !errors.Is(err, ErrClosed) {
+	if err := c.await(c.produce(1, t0, AcksLeader, "b")).Err; !errors.Is(err, admission.ErrClosed) {
 		t.Errorf("a producer gets %v", err)
 	}
 	if other, own := copyIn(1), copyIn(0); other == nil || own != nil {

@@ -4,18 +4,14 @@ import (
 	"math"
 	"slices"
 	"sync/atomic"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
+	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/metadata"
 )
 
-// The gate for acknowledgements has two halves: this file for a session that lives, and right.go for one that may have
-// ended. An append passes admit before it is written, holdLocked after that, and mayLead when its answer leaves.
+// standing is how sure the broker is of its roles while its session lives. right.go is for a session that may have ended.
 //
 // A replaced leader cannot commit a record, because its followers have left. So acks=all needs no standing. In doubt,
 // acks=1 waits for the followers, too. After the doubt, each partition waits once more: the controller may have acted on
@@ -27,17 +23,6 @@ type standing struct {
 	reconnectsBy int64         // Manager.now; owned by SetStatus
 }
 
-// unconfirmedMax is for how long, besides some round trips, acks=1 continues without any follower. A leader that is cut
-// off loses the records of that time.
-const unconfirmedMax = 25 * time.Millisecond
-
-func confirmationLimit(status *health.Status) time.Duration {
-	return unconfirmedMax + 3*status.RoundTrip
-}
-
-// contestedWaits is after how many times FollowerSilenceMax the controller has acted on broken links, if it ever does.
-const contestedWaits = 6
-
 // SetStatus is called by one goroutine. It does not wait.
 func (m *Manager) SetStatus(status health.Status) {
 	s, now := &m.standing, int64(m.now())
@@ -46,7 +31,7 @@ func (m *Manager) SetStatus(status health.Status) {
 		s.reconnectsBy = now + int64(health.FirstAnswer)
 	}
 	// After a cut, the peers answer before the ensemble does. The session may be about to end, with the clients' backlog.
-	inDoubt = inDoubt || status.Supported && now < s.reconnectsBy
+	inDoubt = inDoubt || (status.Supported && now < s.reconnectsBy)
 	if inDoubt || now > s.trustedUntil.Load() {
 		s.doubts.Add(1)
 	}
@@ -71,75 +56,10 @@ func (m *Manager) untold(id cluster.BrokerID) bool {
 	return slices.Contains(m.standing.status.Load().Untold, id)
 }
 
-// admit returns why a partition takes no append, whatever its role. It takes no lock of the partition.
-func (h *hosted) admit(origin commitlog.Origin, acks int16) error {
-	r := &h.m.right
-	// An isolated broker may stay the leader. A refusal would lose records with acks=0 even then.
-	onlyChance := acks == AcksNone && h.m.Standing() == cluster.Isolated
-	switch r.await(h, origin); {
-	case h.log.Failed() != nil:
-		return kerr.KafkaStorageError
-	case h.m.StandsAside(h.tp) && !onlyChance, !r.granted(h), h.m.ending.Load() && origin == commitlog.Client && acks != AcksNone:
-		return errNotLeader
-	}
-	return nil
-}
-
-// holdLocked returns how long an append with acks=1 waits for the followers before it asks again; 0: not at all.
-//
-// If no follower confirms, either they have failed or this broker is cut off. After FollowerSilenceMax the standing tells.
-// If they confirm too slowly, the hold lasts until the controller knows that (ahead.go). Without an ensemble, no leader moves.
-func (h *hosted) holdLocked(d doubt) time.Duration {
-	if !h.replica.EnoughReplicas(h.minISR) { // the high watermark stands still, so it ends no hold and settles no doubt
-		return min(h.holdForFollowersLocked(doubt{}), tickInterval)
-	}
-	return h.holdForFollowersLocked(d)
-}
-
-func (h *hosted) holdForFollowersLocked(d doubt) time.Duration {
-	m := h.m
-	status, wait := m.standing.status.Load(), m.config.FollowerSilenceMax
-	now, limit := m.now(), confirmationLimit(status)
-	overdue := h.replica.Age(now, limit)
-	if overdue && status.Lease > 0 {
-		h.weighLocked()
-	}
-	ahead := h.replica.Ahead()
-	kept := !d.lasts && ahead // no controller has acted on a past doubt, and the followers would take seconds
-	if d.concerns(h) && !status.Unopposed && !kept {
-		return wait
-	}
-	if status.Lease == 0 || status.Unopposed || len(h.replica.ISR()) < 2 {
-		return 0
-	}
-	unconfirmed, fetching := time.Duration(math.MaxInt64), false
-	for _, id := range h.replica.ISR() {
-		if id == m.config.Self {
-			continue
-		}
-		late := m.activity.unconfirmedFor(id, now)
-		if status.Supported && slices.Contains(status.Silent, id) && late > unconfirmedMax && late < health.ApacheSession {
-			return wait // this one may have the ensemble, and be elected sooner than in Kafka
-		}
-		unconfirmed, fetching = min(unconfirmed, late), fetching || !m.silent(id)
-	}
-	switch alone := unconfirmed > limit; {
-	case alone && status.Standing != cluster.Trusted:
-		return wait
-	case ahead:
-		return 0
-	case alone && (unconfirmed < wait || status.Contested && unconfirmed < contestedWaits*wait):
-		return tickInterval
-	case overdue && fetching && !status.Supported && h.replica.Outruns():
-		return unconfirmedMax
-	}
-	return 0
-}
-
 // Awaited reports whether a follower has just stopped fetching. The witness then has to find out why before a hold ends.
 func (m *Manager) Awaited(id cluster.BrokerID) bool {
 	unconfirmed := m.activity.unconfirmedFor(id, m.now())
-	return unconfirmed > unconfirmedMax && unconfirmed < m.config.FollowerSilenceMax
+	return unconfirmed > admission.UnconfirmedMax && unconfirmed < m.config.FollowerSilenceMax
 }
 
 // doubt is the broker's standing when an append has been written.
@@ -153,12 +73,12 @@ func (m *Manager) doubt() doubt {
 	return doubt{lasts, m.standing.doubts.Load()}
 }
 
-// concerns reports whether the followers have to show that this broker still leads h.
-func (d doubt) concerns(h *hosted) bool { return d.lasts || h.confirmedDoubt.Load() < d.count }
+// unsettled reports whether the followers of h have taken no append since the last doubt.
+func (d doubt) unsettled(h *hosted) bool { return h.confirmedDoubt.Load() < d.count }
 
 // settle notes that the followers of h have taken an append.
 func (d doubt) settle(h *hosted) {
-	if !d.lasts && h.confirmedDoubt.Load() < d.count {
+	if !d.lasts && d.unsettled(h) {
 		h.confirmedDoubt.Store(d.count)
 	}
 }
@@ -174,7 +94,7 @@ func (m *Manager) StandsAside(tp cluster.TopicPartition) bool {
 		return !m.Irreplaceable(tp)
 	}
 	state, known := m.config.Metadata.Image().Partition(tp)
-	return !known || !m.withinReach(&state)
+	return !known || !m.withinReach(tp, &state)
 }
 
 // Irreplaceable reports whether this broker leads a partition that the controller leaves with it: no other replica could
@@ -185,19 +105,28 @@ func (m *Manager) Irreplaceable(tp cluster.TopicPartition) bool {
 		return false
 	}
 	h := m.partitions.get(tp)
-	return len(state.ISR) <= 1 || h != nil && h.ahead.Load()
+	if h == nil {
+		return len(state.ISR) <= 1
+	}
+	if h.hasEligible.Load() || h.overtaken() {
+		return false
+	}
+	return len(state.ISR) <= 1 || h.ahead.Load()
 }
 
 // mayBeReplaced reports whether a broker that this one does not hear could lead a partition. The standing does not
 // tell: a replaced broker can be trusted again while one of its witnesses restarts.
 func (m *Manager) mayBeReplaced(tp cluster.TopicPartition) bool {
 	state, known := m.config.Metadata.Image().Partition(tp)
-	return known && !m.withinReach(&state)
+	return known && !m.withinReach(tp, &state)
 }
 
-// withinReach reports whether this broker hears the whole ISR of a partition. Then no silent broker can have
-// taken it over.
-func (m *Manager) withinReach(p *metadata.Partition) bool {
+// withinReach reports whether this broker hears all replicas that could lead a partition. Then no silent broker can have
+// taken it over. An eligible replica may have started without its knowledge.
+func (m *Manager) withinReach(tp cluster.TopicPartition, p *metadata.Partition) bool {
+	if h := m.partitions.get(tp); h != nil && p.Leader == m.config.Self && h.hasEligible.Load() {
+		return false
+	}
 	silent := m.standing.status.Load().Silent
 	return p.Leader != cluster.NoBroker && !slices.ContainsFunc(p.ISR, func(id cluster.BrokerID) bool { return slices.Contains(silent, id) })
 }

@@ -12,7 +12,6 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/partition"
 )
@@ -227,36 +226,6 @@ func TestADrainingLeaderRefusesWhenTheNextOneIsKnown(t *testing.T) {
 	c.elect(t0, 2, ids(1, 2, 3))
 	if got := c.await(refused); !errors.Is(got.Err, errNotLeader) || got.Leader.Leader != 2 || h.log.EndOffset() != 2 {
 		t.Errorf("got %+v, and the log ends at %d", got, h.log.EndOffset())
-	}
-}
-
-func TestAPacedProducerIsAcknowledgedBeforeItsTimeout(t *testing.T) {
-	c := newTestCluster(t, 3, nil)
-	c.elect(t0, 1, ids(1, 2, 3), 1) // no follower fetches
-	m := c.brokers[1].manager
-	h := m.partitions.get(t0)
-	c.await(c.produce(1, t0, AcksLeader, "a"))
-	c.eventually("the record is due", func() bool {
-		c.await(c.produce(1, t0, AcksLeader, "b"))
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		return h.replica.Outruns()
-	})
-	if err := h.pace(); !errors.Is(err, kerr.OffsetNotAvailable) {
-		t.Fatalf("got %v, although the followers lag", err)
-	}
-	end, paced := h.log.EndOffset(), make(chan AppendResult, 1)
-	m.Append(AppendRequest{
-		Parts: []AppendPart{{TP: t0, Records: batchOf("c")}}, Acks: AcksLeader, Timeout: 400 * time.Millisecond, Origin: commitlog.Client,
-	}, func(results []AppendResult) { paced <- results[0] })
-	if len(paced) > 0 {
-		t.Error("the backlog grows, and the producer does not wait")
-	}
-	if got := c.await(paced); got.Err != nil {
-		t.Errorf("after %v, the producer would repeat a record that is stored", got.Err)
-	}
-	if got, want := h.log.BytesFrom(end), int64(len(batchOf("c"))); got != want {
-		t.Errorf("the last batch has %d bytes, want %d", got, want)
 	}
 }
 

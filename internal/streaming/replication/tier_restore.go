@@ -108,7 +108,8 @@ func (m *Manager) FollowLowerStart(log *commitlog.Log, hasCopy func(cluster.Offs
 		if now := h.lowerStart.Load(); now == nil || *now != *seen {
 			return nil
 		}
-		if h.lowerStart.Store(nil); log.StartOffset() != seen.own {
+		h.lowerStart.Store(nil)
+		if log.StartOffset() != seen.own {
 			return nil
 		}
 		return commitlog.Restorer{Log: log}.LowerStart(seen.leader)

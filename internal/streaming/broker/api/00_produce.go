@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/metadata"
@@ -264,7 +265,7 @@ func (p *produce) fill(answer *kmsg.ProduceResponseTopicPartition, tp cluster.To
 
 // message returns the text that goes with an error code: what is wrong with a frame, with records, or with the cluster.
 func (p *produce) message(err error) *string {
-	if told, ok := errors.AsType[*refusal.Refusal](err); ok && (errors.Is(err, kerr.CorruptMessage) || errors.Is(err, replication.ErrClosed)) {
+	if told, ok := errors.AsType[*refusal.Refusal](err); ok && (errors.Is(err, kerr.CorruptMessage) || errors.Is(err, admission.ErrClosed)) {
 		return refusal.Message(told)
 	}
 	if wrong, ok := errors.AsType[*record.Error](err); ok && (wrong.Code == kerr.InvalidRecord || wrong.Code == kerr.InvalidTimestamp) {

@@ -31,7 +31,7 @@ const (
 // timestampVersions has the first version that supports each special timestamp.
 var timestampVersions = map[int64]int16{
 	latestTimestamp: 0, -2: 0, maxTimestamp: 7, earliestLocal: 8, latestTieredTimestamp: 9,
-	cluster.EpochBeginTimestamp: 7, cluster.PaceTimestamp: 7, cluster.DrainTimestamp: 7,
+	cluster.EpochBeginTimestamp: 7, cluster.DrainTimestamp: 7,
 }
 
 func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
@@ -60,7 +60,7 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 				part.CurrentLeaderEpoch = cluster.NoLeaderEpoch
 			}
 			since, known := timestampVersions[partition.Timestamp]
-			drains := cluster.PreparesElection(partition.Timestamp)
+			drains := partition.Timestamp == cluster.DrainTimestamp
 			switch {
 			case denied != nil:
 				refused[len(parts)] = denied

@@ -22,7 +22,7 @@ type Standby interface {
 	Perform(order *plan.Order, done func(*plan.Answer))
 }
 
-// errStandby refuses changes that would make a cluster differ from its source. replication.ErrClosed refuses records.
+// errStandby refuses changes that would make a cluster differ from its source. admission.ErrClosed refuses records.
 var errStandby = refusal.New(kerr.PolicyViolation, `This cluster is a standby, or fenced. Make the change at the active one; see "understudy standby status".`)
 
 // mayChange returns errStandby for a topic that follows a source.

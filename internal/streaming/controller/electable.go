@@ -6,8 +6,24 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
+// The states of a replica. The first row that applies counts.
+//
+//	state      how the controller knows                     stays in the ISR   is elected
+//	---------  -------------------------------------------  -----------------  --------------------------------
+//	gone       no registration, or its disk has failed      no                 no
+//	kept       a silent leader that is Apache's, or ahead   yes                stays (apache.go, ahead.go)
+//	not live   it is stopping, has died, or is silent       no                 no; leads if no member can
+//	suspect    in the ISR, and its process is newer         no                 by an inquiry (inquiry.go)
+//	spared     its disk is full, and the others suffice     no                 no
+//	bounced    in the ISR, and only its session is newer    if its leader is   after those in sync
+//	in sync    in the ISR                                   yes                yes (elect.go)
+//	eligible   in the state's list (outside_isr.go)                            by an inquiry, if its log is whole
+//	behind     otherwise                                                       with the furthest log, or uncleanly
+//
+// No member leaves an ISR in which none can be elected, or before one that stays has vouched for it (shrink.go).
+
 func (m *model) leaderOnline(p *partition) bool {
-	return p.state.Leader >= 0 && m.eligible(p)(p.state.Leader)
+	return p.state.Leader >= 0 && m.electable(p)(p.state.Leader)
 }
 
 // epochFloor returns the first leader epoch that no log has, as far as that is known, if the ensemble's data
@@ -106,12 +122,12 @@ func startedAfter(state *cluster.PartitionState, b *broker) bool {
 	return state.Predates(b.Epoch) && (b.FirstEpoch == 0 || state.Predates(b.FirstEpoch))
 }
 
-// eligible returns a function that reports whether a replica can be elected: it is online, not
+// electable returns a function that reports whether a replica can be elected: it is online, not
 // suspect, and not spared. A leader that has to stay counts, too.
-func (m *model) eligible(p *partition) func(cluster.BrokerID) bool {
+func (m *model) electable(p *partition) func(cluster.BrokerID) bool {
 	online := m.online(p.tp)
 	return func(id cluster.BrokerID) bool {
-		return online(id) && !m.suspect(p, id) && !m.spared(p, id) || m.keepsLeading(p, id)
+		return (online(id) && !m.suspect(p, id) && !m.spared(p, id)) || m.keepsLeading(p, id)
 	}
 }
 
@@ -141,17 +157,17 @@ func (m *model) spared(p *partition, id cluster.BrokerID) bool {
 // onlySuspects reports whether a partition has lost its leader, and the only members that are online
 // are suspect or outside the ISR.
 func (m *model) onlySuspects(p *partition) bool {
-	if !p.known || p.topic.deletion != nil || p.state.Leader >= 0 && !m.certainlyGone(p, p.state.Leader) && !m.suspect(p, p.state.Leader) {
+	if !p.known || p.topic.deletion != nil || (p.state.Leader >= 0 && !m.certainlyGone(p, p.state.Leader) && !m.suspect(p, p.state.Leader)) {
 		return false
 	}
 	return (slices.ContainsFunc(p.state.ISR, m.online(p.tp)) || m.hasEligibleOnline(p)) &&
-		!slices.ContainsFunc(p.state.ISR, m.eligible(p))
+		!slices.ContainsFunc(p.state.ISR, m.electable(p))
 }
 
 // needsUncleanInquiry reports whether a partition has lost its leader and its whole ISR, and an unclean election has a
 // choice among replicas that can all be asked.
 func (m *model) needsUncleanInquiry(p *partition) bool {
-	if !p.known || p.topic.deletion != nil || p.state.Leader >= 0 && !m.certainlyGone(p, p.state.Leader) {
+	if !p.known || p.topic.deletion != nil || (p.state.Leader >= 0 && !m.certainlyGone(p, p.state.Leader)) {
 		return false
 	}
 	online := filter(p.assignment.Replicas, m.online(p.tp))
@@ -181,7 +197,7 @@ func (m *model) bounced(p *partition, id cluster.BrokerID) bool {
 func (m *model) keepsAsOf(p *partition, next *cluster.PartitionState) bool {
 	unknown := func(id cluster.BrokerID) bool { return !m.registered(id) || m.suspect(p, id) }
 	continues := slices.Contains(p.state.ISR, next.Leader) && !m.suspect(p, next.Leader)
-	return next.Leader < 0 || continues && slices.ContainsFunc(next.ISR, unknown)
+	return next.Leader < 0 || (continues && slices.ContainsFunc(next.ISR, unknown))
 }
 
 // newestRegistration returns the AsOf of states that are decided now.

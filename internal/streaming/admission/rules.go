@@ -1,0 +1,77 @@
+// Package admission decides whether a leader takes, delays or refuses an append. No other package does, apart from the
+// checks of permissions, quotas and the records themselves.
+//
+// An append meets these functions in turn: Receive, Arrive, Order, Write, Confirm (only with acks=1) and Answer. Each takes facts,
+// and returns the verdict of the first rule that applies. Package replication gathers the facts, and owns the locks and
+// timers. Each rule quotes the sentence of docs/guarantees.md that needs it; a test compares them.
+package admission
+
+import (
+	"math"
+	"time"
+)
+
+// Rule is a reason to delay or refuse an append.
+type Rule struct {
+	Name    string // the label of its metric
+	Promise string // from docs/guarantees.md
+}
+
+var rules []*Rule
+
+func rule(name, promise string) *Rule {
+	rules = append(rules, &Rule{name, promise})
+	return rules[len(rules)-1]
+}
+
+// Rules returns all rules. The caller must not change them.
+func Rules() []*Rule { return rules }
+
+// Several rules keep these promises.
+const (
+	onceAndInOrder = "*All* means every acknowledged record, once and in order."
+	survivesDisks  = "a loss of power or disk on fewer than `min.insync.replicas` brokers"
+	asApache       = "it loses or doubles no more"
+	lastMoments    = "the leader freezes or is isolated | its last 50 ms"
+)
+
+// The rules, in the order in which an append first meets them.
+var (
+	SlowDisk = rule("slow_disk", "Brokers fsync every record within a second.")
+
+	RightReturns = rule("after_pause", asApache)
+	DiskFailed   = rule("disk_failed", survivesDisks)
+	StandsAside  = rule("replaced", "a machine dies, freezes or loses its network | all | 1 s")
+	NoRight      = rule("session_lost", lastMoments)
+	Ending       = rule("stopping", asApache)
+	OutOfOrder   = rule("out_of_order", onceAndInOrder)
+
+	NotLeader      = rule("not_leader", onceAndInOrder)
+	Draining       = rule("handover", "`acks=1` | a [planned handover]")
+	Restoring      = rule("restoring", onceAndInOrder)
+	StaleCopy      = rule("stale_copy", "every copied record is the source's")
+	Closed         = rule("standby", "never are both sides writable")
+	FollowersFull  = rule("followers_full", asApache)
+	TooFewReplicas = rule("too_few_replicas", survivesDisks)
+
+	Eligible      = rule("eligible_replica", "`acks=1` also waits until the controller has ended their eligibility")
+	InDoubt       = rule("in_doubt", lastMoments)
+	UnheardMember = rule("unheard_follower", "it is isolated together with a follower, for less than 20 s | its last second")
+	Unconfirmed   = rule("unconfirmed", "`acks=1` waits while no follower confirms")
+	FollowersLag  = rule("followers_lag", lastMoments)
+)
+
+// Verdict is what happens to an append. The zero value lets it continue.
+type Verdict struct {
+	Rule *Rule // nil exactly if Err and Wait are zero
+	// Err refuses the append.
+	Err error
+	// Wait is the longest delay: of the refusal, or without one, until the append continues or is judged again.
+	Wait time.Duration
+}
+
+// forTheRight is a Wait that ends when the right to lead has returned, or is no longer expected to.
+const forTheRight = time.Duration(math.MaxInt64)
+
+func (r *Rule) refuses(err error) Verdict         { return Verdict{Rule: r, Err: err} }
+func (r *Rule) delays(wait time.Duration) Verdict { return Verdict{Rule: r, Wait: wait} }
