@@ -5,23 +5,16 @@ import (
 	"time"
 
 	"understudy/bench/rig"
+	"understudy/internal/checks/guarantees"
 )
 
-// The limits of docs/guarantees.md. They hold whatever Apache's servers do.
+// Package guarantees has the limits of docs/guarantees.md. They hold whatever Apache's servers do. These are the rig's own.
 const (
-	failover         = time.Second
-	hungDisk         = 2 * time.Second
-	ensembleElection = time.Second            // on top, if the ensemble's leader fails, too
-	lateBroker       = 3 * time.Second        // on top, for a broker that has answered late before
-	noPause          = 500 * time.Millisecond // the probe's pace, and some of its timeouts
-	startUp          = 3 * time.Second        // from the start of the last process until the servers run
-	absentWait       = 10 * time.Second
-	session          = 18 * time.Second
-	sessionTick      = 2 * time.Second // the ensemble rounds the end of a session up
-
-	lastSecond          = time.Second
-	cutLoss             = 50 * time.Millisecond
-	cutLossWithFollower = time.Second
+	noPause     = 500 * time.Millisecond // the probe's pace, and some of its timeouts
+	startUp     = 3 * time.Second        // from the start of the last process until the servers run
+	absentWait  = 10 * time.Second
+	session     = 18 * time.Second
+	sessionTick = 2 * time.Second // the ensemble rounds the end of a session up
 )
 
 // pause is the longest time in which a partition took no write of the probe, during the steps up to a settle.
@@ -40,42 +33,36 @@ type episode struct {
 
 // pauseLimit returns how long the page lets a partition's writes pause, or 0 if it names no time.
 func (s *schedule) pauseLimit(e episode, partition int) time.Duration {
-	var gone, failed []rig.Server
-	for _, step := range e.before {
-		gone = downAfter(step, gone)
+	if !s.hasPromisedTimes() {
+		return 0
 	}
-	var limit time.Duration
-	down, late := gone, slices.ContainsFunc(e.before, silences)
-	for _, event := range e.events {
-		struck := without(event.Servers, down...)
-		if down = downAfter(event.Step, down); !slices.Contains(ends, event.Action) && !silences(event.Step) {
+	faults := s.faultsOf(e)
+	var replacements time.Duration
+	var last guarantees.Pause // that is more than a replacement
+	first := guarantees.Forever
+	for _, p := range s.promise(partition, faults).Pauses {
+		if p.To <= 0 || p.Cause == guarantees.Handover {
 			continue
 		}
-		failed = append(failed, struck...)
-		switch {
-		case len(brokersIn(struck)) == 0:
-		case event.Action == rig.Hang:
-			limit += hungDisk
-		default:
-			limit += failover
-		}
-		if late && silences(event.Step) && len(brokersIn(struck)) > 0 {
-			limit += lateBroker
+		first = min(first, max(p.From, 0))
+		if p.Cause == guarantees.Replacement {
+			replacements += p.To - p.From
+		} else {
+			last = p
 		}
 	}
+	onlyEnsemble := replacements == 0 && slices.ContainsFunc(e.events, func(event rig.Event) bool { return kinds[event.Action] != "" })
 	switch {
-	case !s.hasPromisedTimes():
+	case last.Cause == guarantees.Restart && s.replicas == 3 && s.minInsync == 2:
+		return last.To - first
+	case replacements == 0 && s.mayEndSessions() && slices.ContainsFunc(s.steps, cuts): // an ensemble that runs is not down
 		return 0
-	case limit == 0 && s.mayEndSessions() && slices.ContainsFunc(s.steps, cuts): // an ensemble that runs is not down
+	case last.Cause != guarantees.Replacement:
 		return 0
-	case limit == 0 && len(failed) > 0: // only the ensemble
+	case onlyEnsemble:
 		return noPause
-	case !s.continues(partition, slices.Concat(gone, failed)):
-		return s.restartLimit(e, down)
-	case slices.Contains(failed, e.ensembleLeader):
-		return limit + ensembleElection
 	}
-	return max(limit, failover) // a handover without a failure is no slower than a stop
+	return max(replacements, guarantees.Failover) // a handover without a failure is no slower than a stop
 }
 
 // hasPromisedTimes reports whether leaders can move early, and the links are those of a LAN.
@@ -83,51 +70,22 @@ func (s *schedule) hasPromisedTimes() bool {
 	return s.brokers >= 3 && s.replicas > 1 && s.count(narrow) == 0
 }
 
-// continues reports whether the condition in the section "Writes" holds for a partition.
-func (s *schedule) continues(partition int, failed []rig.Server) bool {
-	most := func(all []rig.Server) bool { return 2*len(without(all, failed...)) > len(all) }
-	return most(numbered(rig.Broker, s.brokers)) && most(numbered(rig.Member, s.members)) &&
-		len(without(s.assignment(partition), failed...)) >= s.minInsync
-}
-
-// restartLimit is for the rows in which all brokers end. The absent servers do not return.
-func (s *schedule) restartLimit(e episode, absent []rig.Server) time.Duration {
-	var down []rig.Server
-	for _, step := range e.before {
-		down = downAfter(step, down)
-	}
-	var first, last time.Time
-	allEnded := false
-	for _, event := range e.events {
-		if slices.Contains(ends, event.Action) && first.IsZero() {
-			first = event.Began
-		} else if event.Action == rig.Start {
-			last = event.Done
+// keepsCommitted reports whether each committed record must survive.
+func (s *schedule) keepsCommitted() bool {
+	faults := s.faultsOf(episode{before: s.steps})
+	for partition := range s.brokers {
+		if len(s.promise(partition, faults).AcksAll) > 0 {
+			return false
 		}
-		down = downAfter(event.Step, down)
-		allEnded = allEnded || len(brokersIn(down)) == s.brokers
 	}
-	switch {
-	case !allEnded || s.replicas != 3 || s.minInsync != 2:
-		return 0
-	case len(brokersIn(absent)) > 0:
-		return last.Sub(first) + startUp + max(absentWait, session+sessionTick)
-	}
-	return last.Sub(first) + startUp
+	return true
 }
-
-// keepsCommitted reports whether each committed record must survive: see the section "Records".
-func (s *schedule) keepsCommitted() bool { return !s.unclean && !s.losesUnflushed() }
 
 // losesUnflushed reports whether so many brokers lose power that the last second may be lost.
 func (s *schedule) losesUnflushed() bool {
-	var powerless []rig.Server
-	for _, step := range s.steps {
-		if step.Action == rig.PowerOff {
-			powerless = append(powerless, brokersIn(step.Servers)...)
-		}
-	}
-	return !s.flushed && len(powerless) >= s.minInsync
+	clean := *s
+	clean.unclean = false
+	return !clean.keepsCommitted()
 }
 
 // blackout reports whether all replicas of a partition lose their page cache at the same time. Apache's brokers
@@ -161,7 +119,7 @@ func (v *verdict) keep(s *schedule, ours *outcome) {
 	for _, p := range ours.Pauses {
 		excuse := p.Stalled
 		if ours.Stalled.Longest >= lateAnswer {
-			excuse += lateBroker
+			excuse += guarantees.LateBroker
 		}
 		v.keepTime(p.Took, p.Limit, excuse, "the probe's partition %d paused for %.2f s in episode %d; the limit is %.2f s",
 			p.Partition, p.Took.Seconds(), p.Episode+1, p.Limit.Seconds())
@@ -200,7 +158,7 @@ func (v *verdict) keepRecords(s *schedule, c *client, t tally, stalled time.Dura
 		demand(t.Lost, "lost")
 		demand(t.Torn, "records of transactions are not atomic")
 	case committed && !s.unclean:
-		v.keepTime(t.Age, lastSecond, stalled, "%s: %d lost and %d torn, up to %v before a power cut", where, t.Lost, t.Torn, t.Age)
+		v.keepTime(t.Age, guarantees.LastSecond, stalled, "%s: %d lost and %d torn, up to %v before a power cut", where, t.Lost, t.Torn, t.Age)
 	case c.acks == 1 && s.planned():
 		demand(t.Lost, "lost in a planned handover")
 	case c.acks == 1 && s.brokers >= 3 && s.count(rig.Kill, rig.PowerOff, rig.Stop) == 0 && !s.unclean:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"understudy/bench/rig"
+	"understudy/internal/checks/guarantees"
 )
 
 // tally is the account of one client's partition.
@@ -113,7 +114,7 @@ func (l *load) tallyGroup(partition int, t *tally) {
 // needed a moment, but a record that a broker has taken after its return is not that cut's.
 func (c circumstances) untilPowerCut(flight span) time.Duration {
 	for _, e := range c.history {
-		if strikesBroker(e.Step, rig.PowerOff) && flight.from.Before(e.Done) && flight.until.Before(e.Done.Add(lastSecond)) {
+		if strikesBroker(e.Step, rig.PowerOff) && flight.from.Before(e.Done) && flight.until.Before(e.Done.Add(guarantees.LastSecond)) {
 			return max(0, e.Began.Sub(flight.until))
 		}
 	}
@@ -126,12 +127,12 @@ func (c circumstances) inLastMoments(lost []span) (count int) {
 	faults := slices.DeleteFunc(slices.Clone(c.history), func(e rig.Event) bool { return !strikesBroker(e.Step, glitches...) })
 	for i, fault := range faults {
 		var own []span
-		for ; len(lost) > 0 && (i+1 == len(faults) || lost[0].from.Before(faults[i+1].Began.Add(-cutLoss))); lost = lost[1:] {
+		for ; len(lost) > 0 && (i+1 == len(faults) || lost[0].from.Before(faults[i+1].Began.Add(-guarantees.LastMoments))); lost = lost[1:] {
 			own = append(own, lost[0])
 		}
-		window := cutLoss
+		window := guarantees.LastMoments
 		if fault.Action == rig.Separate && len(brokersIn(fault.Servers)) > 1 {
-			window = cutLossWithFollower
+			window = guarantees.LastSecond
 		}
 		for _, flight := range own {
 			if own[len(own)-1].from.Sub(flight.until) <= window {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"understudy/bench/rig"
+	"understudy/internal/checks/guarantees"
 )
 
 // outcome is what a schedule did to one cluster.
@@ -197,7 +198,7 @@ func rateLoss(s *schedule, c *client, partition int, ours, theirs tally) grade {
 	if c.acks == 0 {
 		exception = ours.Isolated
 	}
-	if s.blackout(partition) && ours.Age <= lastSecond {
+	if s.blackout(partition) && ours.Age <= guarantees.LastSecond {
 		alike = ours.Lost
 	}
 	return rate(ours.Lost, 0, alike, exception)
@@ -233,10 +234,18 @@ func rateRepetitions(ours, theirs tally) grade {
 	return rate(ours.Repeated, 0, alike, 0)
 }
 
+// drainPause is how long acks=1 may wait in a planned handover, until a saturated link has carried the backlog.
+const drainPause = 10 * time.Second
+
+func handsOver(step rig.Step) bool { return step.Action == handOver || strikesBroker(step, rig.Stop) }
+
 func ratePause(s *schedule, c *client, ours, theirs tally) grade {
 	var exception time.Duration
 	if s.allReplicasDown() && len(s.absent()) > 0 {
 		exception = absentWait
+	}
+	if c.acks == 1 && s.count(narrow) > 0 && slices.ContainsFunc(s.steps, handsOver) && ours.Lost == 0 {
+		exception += drainPause
 	}
 	necessary := s.necessaryPause()
 	noise := pauseNoise + c.backoff(necessary)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"understudy/bench/rig"
+	"understudy/internal/checks/guarantees"
 )
 
 func TestPauseLimits(t *testing.T) {
@@ -50,7 +51,7 @@ func TestVerdicts(t *testing.T) {
 	acks0 := func(t tally) *outcome { return of(librdkafkaAcks0, t) }
 	paused := func(ms, stalledMs, longestMs int) *outcome {
 		return &outcome{
-			Pauses:  []pause{{Took: time.Duration(ms) * time.Millisecond, Limit: failover, Stalled: time.Duration(stalledMs) * time.Millisecond}},
+			Pauses:  []pause{{Took: time.Duration(ms) * time.Millisecond, Limit: guarantees.Failover, Stalled: time.Duration(stalledMs) * time.Millisecond}},
 			Stalled: rig.Stalled{Longest: time.Duration(longestMs) * time.Millisecond},
 		}
 	}
@@ -80,6 +81,8 @@ func TestVerdicts(t *testing.T) {
 		{"uplink", acks1(tally{Pause: 15 * time.Second}), perfect, worse},
 		{"one-does-not-boot", all(tally{Pause: 15 * time.Second}), perfect, excepted},
 		{"one-does-not-boot", all(tally{Pause: time.Minute}), all(tally{Pause: 25 * time.Second}), worse},
+		{"handover", acks1(tally{Pause: 8 * time.Second}), perfect, excepted},
+		{"handover", acks1(tally{Pause: 20 * time.Second}), perfect, worse},
 
 		// Losses
 		{"uplink", acks1(tally{Lost: 2, LastMoments: 2, Moved: true}), perfect, excepted},
@@ -130,7 +133,7 @@ func TestVerdicts(t *testing.T) {
 func TestOnlyAStallRepeatsASchedule(t *testing.T) {
 	s, _ := find("uplink")
 	stalled := rig.Stalled{Longest: time.Second}
-	late := []pause{{Took: 2 * time.Second, Limit: failover}}
+	late := []pause{{Took: 2 * time.Second, Limit: guarantees.Failover}}
 	for i, c := range []struct {
 		ours *outcome
 		want bool
