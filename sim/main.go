@@ -4,6 +4,7 @@
 // A seed determines the whole run.
 //
 //	go run ./sim -seeds 1000                          many runs of all worlds; prints failed seeds
+//	go run ./sim -enumerate                           every short sequence of faults (the world sequences)
 //	go run ./sim -world streaming -seed N             one run, with its trace
 //	go run ./sim -world streaming -seed N -shrink     a shorter run that fails in the same way
 //
@@ -17,6 +18,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -25,19 +27,30 @@ import (
 	"understudy/sim/streaming"
 )
 
-var worlds = []*engine.World{&streaming.World, &streaming.Guarantees, &streaming.Tiering, &streaming.Standby, &streaming.Orphans, &coordination.World}
+var worlds = []*engine.World{&streaming.World, &streaming.Guarantees, &streaming.Sequences, &streaming.Tiering, &streaming.Standby, &streaming.Orphans, &coordination.World}
 
 func main() {
 	seed := flag.Uint64("seed", 0, "run this seed, and print its trace")
 	shrink := flag.Bool("shrink", false, "with -seed: look for a short schedule that breaks the same invariant, and print its trace")
 	seeds := flag.Int("seeds", 0, "run this many seeds")
 	from := flag.Uint64("from", uint64(time.Now().UnixNano())%1_000_000_000, "the first of -seeds")
-	name := flag.String("world", "", "streaming, guarantees, tiering, standby, orphans, coordination or all; default: streaming with -seed, all with -seeds")
+	name := flag.String("world", "", "streaming, guarantees, sequences, tiering, standby, orphans, coordination or all; default: streaming with -seed, all with -seeds")
 	workers := flag.Int("workers", 2, "how many runs at the same time")
 	scale := flag.Float64("scale", 1, "how long a run is")
 	keepGoing := flag.Bool("keep-going", false, "run all seeds even if some fail")
 	only := flag.String("only", "", "mute all invariants but this one")
+	enumerate := flag.Bool("enumerate", false, "play every short sequence of faults")
+	part := flag.String("part", "1/1", "with -enumerate: I/N plays only the I-th of N parts")
 	flag.Parse()
+	if *enumerate {
+		first, end, err := share(*part, streaming.SequenceCount())
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "sim:", err)
+			os.Exit(2)
+		}
+		*name, *from, *seeds, *keepGoing = streaming.Sequences.Name, uint64(first), end-first, true
+		debug.SetGCPercent(800) // a run keeps little, and allocates much
+	}
 	if *name == "" {
 		*name = "streaming"
 		if *seeds > 0 {
@@ -65,12 +78,21 @@ func main() {
 		}
 	}
 	if !known {
-		fmt.Fprintf(os.Stderr, "sim: there is no world %q: -world is streaming, guarantees, tiering, standby, orphans, coordination or all\n", *name)
+		fmt.Fprintf(os.Stderr, "sim: there is no world %q: -world is streaming, guarantees, sequences, tiering, standby, orphans, coordination or all\n", *name)
 		os.Exit(2)
 	}
 	if !ok {
 		os.Exit(1)
 	}
+}
+
+// share returns the numbers below count that belong to a part.
+func share(part string, count int) (first, end int, err error) {
+	var i, n int
+	if _, err := fmt.Sscanf(part+"\n", "%d/%d\n", &i, &n); err != nil || i < 1 || i > n || n > count {
+		return 0, 0, fmt.Errorf("-part is %q, and must be I/N with 1 <= I <= N <= %d", part, count)
+	}
+	return (i - 1) * count / n, i * count / n, nil
 }
 
 // one runs a seed and prints its trace.

@@ -12,6 +12,7 @@ import (
 const (
 	inPartition   = "internal/streaming/partition/"
 	inReplication = "internal/streaming/replication/"
+	inAdmission   = "internal/streaming/admission/"
 	inLog         = "internal/streaming/commitlog/"
 	inController  = "internal/streaming/controller/"
 	inGroup       = "internal/streaming/group/"
@@ -41,6 +42,7 @@ func TestMutations(t *testing.T) {
 		mutant.List{Package: "streaming", World: "streaming", Bugs: machineBugs},
 		mutant.List{Package: "streaming", World: "tiering", Bugs: tieringBugs},
 		mutant.List{Package: "streaming", World: "orphans", Bugs: orphanBugs},
+		mutant.List{Package: "streaming", World: "sequences", Bugs: sequenceBugs, Deep: true},
 		mutant.List{Package: "coordination", World: "coordination", Bugs: coordinationBugs})
 }
 

@@ -30,7 +30,7 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name:    "acks=all is appended below min ISR",
-		Edits:   when(inReplication+"append.go", "op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR)", "false"),
+		Edits:   when(inAdmission+"append.go", "f.Acks == AcksAll && !f.EnoughReplicas", "false"),
 		Proves:  []string{"below-min-isr"},
 		Because: "it is promised that nothing is stored then",
 	},
@@ -141,8 +141,8 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name: "a change that was refused counts",
-		Edits: stmt(inPartition+"isr.go", "		r.isr.revert()\n		return r.advanceHighWatermark(env), nil\n",
-			"		r.isr.commit(r.isr.proposed)\n		return r.advanceHighWatermark(env), nil\n"),
+		Edits: stmt(inPartition+"isr.go", "		r.isr.revert()\n		return r.advanceHighWatermark(env), r.ReviewEligible(env)\n",
+			"		r.isr.commit(r.isr.proposed)\n		return r.advanceHighWatermark(env), r.ReviewEligible(env)\n"),
 		Proves:  []string{"isr-by-controller"},
 		Because: "only the controller changes the ISR",
 	},
@@ -198,7 +198,7 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a batch overtakes one whose transaction could not be verified",
-		Edits:   when(inReplication+"order.go", "!log.Producers().Knows(part.Sequenced.ProducerID())", "false"),
+		Edits:   when(inAdmission+"append.go", "!f.KnownProducer", "false"),
 		Proves:  []string{"order"},
 		Because: "the earlier one is refused for ever",
 	},

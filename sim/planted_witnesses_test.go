@@ -22,7 +22,7 @@ var guaranteeBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a leader that is ahead still waits for its followers",
-		Edits:   when(inReplication+"standing.go", "h.replica.Ahead()", "false"),
+		Edits:   when(inReplication+"admit.go", "r.Ahead()", "false"),
 		Proves:  []string{"acks-1-paced"},
 		Because: "producers with acks=1 get no further than the saturated link",
 	},

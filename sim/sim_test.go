@@ -13,6 +13,7 @@ import (
 var seeds = map[string]struct{ usual, long int }{
 	"streaming":    {usual: 16, long: 210},
 	"guarantees":   {usual: 16, long: 120},
+	"sequences":    {usual: 200, long: 200}, // -enumerate has all
 	"tiering":      {usual: 4, long: 100},
 	"standby":      {usual: 4, long: 100},
 	"orphans":      {usual: 8, long: 60},
@@ -23,6 +24,7 @@ var seeds = map[string]struct{ usual, long int }{
 var does = map[string]map[string]int{
 	"streaming":    {"records committed": 100, "acknowledged batches": 50, "logs moved": 2, "moments on a full disk": 5},
 	"guarantees":   {"records committed": 100, "mishaps": 1},
+	"sequences":    {"records committed": 100, "promised writes": 20},
 	"tiering":      {"records committed": 100, "local starts moved": 3, "remote reads": 2},
 	"standby":      {"records copied": 50, "acknowledged batches": 50},
 	"orphans":      {"orphans": 1},
@@ -86,4 +88,23 @@ func TestPartsOfASchedule(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPartsCoverTheEnumeration(t *testing.T) {
+	next := 0
+	for _, part := range []string{"1/3", "2/3", "3/3"} {
+		first, end, err := share(part, 100)
+		if err != nil || first != next {
+			t.Fatalf("%s begins at %d, want %d: %v", part, first, next, err)
+		}
+		next = end
+	}
+	if next != 100 {
+		t.Errorf("the parts end at %d", next)
+	}
+	for _, part := range []string{"0/3", "4/3", "1/0", "1/101", "1", "1/2x"} {
+		if _, _, err := share(part, 100); err == nil {
+			t.Errorf("%q is accepted", part)
+		}
+	}
 }

@@ -37,12 +37,16 @@ type List struct {
 	World    string
 	Bugs     []Bug
 	Unproved []string // invariants that no known bug breaks
+	// Deep bugs prove how far a world searches. Other bugs prove their invariants, too.
+	Deep bool
 }
 
 const (
 	// seedsUsual is how many seeds a search tries; seedsVariable changes that.
 	seedsUsual    = 400
 	seedsVariable = "SIM_MUTATION_SEEDS"
+	// deepSearch is how many times as many a deep bug gets.
+	deepSearch = 50
 	// fromVariable is the first seed, instead of 1. Then the file of seeds is not read.
 	fromVariable = "SIM_MUTATION_FROM"
 	// writeVariable has the file of seeds updated.
@@ -118,18 +122,24 @@ type catcher struct {
 
 // hunt is the search for a seed with which a bug breaks an invariant.
 type hunt struct {
+	deep             bool
 	world, invariant string
 	bug              Bug
 }
 
-func (h hunt) name() string { return h.world + "/" + h.invariant }
+func (h hunt) name() string {
+	if h.deep {
+		return h.world + "/" + strings.ReplaceAll(h.bug.Name, " ", "-")
+	}
+	return h.world + "/" + h.invariant
+}
 
 type catch struct {
 	seed            uint64
 	invariant, text string
 }
 
-// huntsOf fails unless each invariant has exactly one bug, and each bug an invariant.
+// huntsOf fails unless each invariant has exactly one bug that is not deep, and each bug an invariant.
 func huntsOf(t *testing.T, root string, lists []List) (hunts []hunt) {
 	unproved, named := map[string]bool{}, map[string]bool{}
 	for _, list := range lists {
@@ -147,11 +157,11 @@ func huntsOf(t *testing.T, root string, lists []List) (hunts []hunt) {
 			}
 			named[bug.Name] = true
 			for _, invariant := range bug.Proves {
-				if !unproved[list.Package+"/"+invariant] {
+				if !unproved[list.Package+"/"+invariant] && !list.Deep {
 					t.Errorf("%q: sim/%s has no invariant %s, or another bug proves it", bug.Name, list.Package, invariant)
 				}
 				delete(unproved, list.Package+"/"+invariant)
-				hunts = append(hunts, hunt{list.World, invariant, bug})
+				hunts = append(hunts, hunt{list.Deep, list.World, invariant, bug})
 			}
 		}
 	}
@@ -178,6 +188,10 @@ func invariants(t *testing.T, folder string) (names []string) {
 
 // pursue fails unless the bug is caught.
 func (c *catcher) pursue(t *testing.T, h hunt) {
+	seeds := c.seeds
+	if h.deep {
+		seeds *= deepSearch
+	}
 	if err := c.build(); err != nil {
 		t.Fatal(err)
 	}
@@ -189,11 +203,11 @@ func (c *catcher) pursue(t *testing.T, h hunt) {
 		found, ok = c.search(t, h, last, 1)
 	}
 	if !ok {
-		found, ok = c.search(t, h, c.from, c.seeds)
+		found, ok = c.search(t, h, c.from, seeds)
 	}
 	if !ok {
 		t.Fatalf("%q is not caught (%s): plant a blunter bug, or try more than %d seeds with %s and %s=1",
-			h.bug.Name, h.bug.Because, c.seeds, seedsVariable, writeVariable)
+			h.bug.Name, h.bug.Because, seeds, seedsVariable, writeVariable)
 	}
 	t.Logf("caught with seed %d: %s", found.seed, found.text)
 	c.mu.Lock()

@@ -49,6 +49,7 @@ type broker struct {
 	up          bool
 	bound       bool // its port is open
 	registered  bool // it has started, and serves requests
+	stopping    bool // see stopAsServer
 	startedAt   time.Duration
 	paused      bool
 	pausedAt    time.Duration
@@ -97,6 +98,7 @@ type broker struct {
 	zk            *link
 	onEvent       func(zkclient.Event) // of the present session
 	accepted      []*connection
+	dialling      map[string][]context.CancelFunc // the attempts that have had no answer, by host; see reconnect
 	alter         map[cluster.BrokerID]*link
 	shared        map[cluster.BrokerID]*link
 	pings         map[cluster.BrokerID]*link
@@ -217,11 +219,12 @@ func (b *broker) finishDeath() {
 	b.deathDisk = nil
 	b.up, b.dying, b.paused, b.registered = false, false, false, false
 	b.bound, b.deferred, b.early, b.blocked = false, nil, nil, nil
+	b.stopping = false
 	b.incarnation++
 	b.rep, b.logs, b.serving, b.groups = nil, nil, nil, nil
 	b.loops.Abandon()
 	for _, c := range b.accepted {
-		if !b.dieByPower { // otherwise no kernel is left to say so
+		if !b.dieByPower || b.w.config.scripted { // without power, no kernel says so; a script cuts the links until it boots
 			c.reset()
 		}
 	}
@@ -232,6 +235,12 @@ func (b *broker) finishDeath() {
 		b.powerLost = max(b.epoch, b.formerEpoch)
 	}
 	b.w.check.died(b)
+	if b.w.config.scripted {
+		if s := b.w.ensemble.sessions[b.session]; s != nil {
+			s.unclosed = b.dieByPower || b.w.network.split(node(b.id), ensembleNode)
+		}
+		return
+	}
 	if b.dieByPower && !b.w.config.durable {
 		for _, other := range b.w.brokers {
 			other.dieAt = 0
@@ -277,10 +286,10 @@ func (b *broker) start() {
 	}
 	b.opening = true
 	logs, err := commitlog.Open(commitlog.Config{
-		Dirs: w.config.logDirs(), FS: vfs.WithFaults(b.disk, b.script(b.incarnation)), ClusterID: w.id, BrokerID: b.id,
+		Dirs: w.config.logDirs(), FS: vfs.WithFaults(b.disk, b.script(b.incarnation)), BrokerID: b.id,
 		RecoveryThreads: 1, FlushBytes: w.config.flushBytes, Stepped: true, Now: b.clock, Logger: b.logger(),
 		Periods: w.config.logPeriods(), Tiered: w.config.tiers, OnDirFailure: b.dirFailed, Bare: w.config.chunk > 0,
-		SyncAfter: time.Duration(w.config.flushBytes%3) * time.Minute, // mostly a slow disk, which loses more with its power
+		SyncAfter: w.config.syncAfter(),
 	})
 	b.opening = false
 	if err != nil {
@@ -290,7 +299,7 @@ func (b *broker) start() {
 	b.corrupted = b.corrupted || b.healed && b.hasBadBatch()
 	b.prepare(logs)
 	b.w.check.started(b)
-	b.every(w.Between(300*time.Millisecond, 1200*time.Millisecond), b.logs.Background)
+	b.every(w.flusherInterval(), b.logs.Background)
 	if w.config.compacts || w.config.compactsTransactions {
 		b.every(w.Between(200*time.Millisecond, 2*time.Second), b.logs.Compact)
 	}
@@ -315,6 +324,7 @@ func (b *broker) prepare(logs *commitlog.Manager) {
 	w := b.w
 	b.logs, b.loops = logs, w.Coroutines(b.clock, b.stepAt)
 	b.alter, b.shared, b.pings = map[cluster.BrokerID]*link{}, map[cluster.BrokerID]*link{}, map[cluster.BrokerID]*link{}
+	b.dialling = map[string][]context.CancelFunc{}
 	b.serving = streaming.NewStepped(b.steppedConfig())
 	b.rep, b.meta = b.serving.Replicas, b.serving.Metadata
 	b.zk, b.session = w.network.link(node(b.id), ensembleNode), 0

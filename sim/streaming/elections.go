@@ -147,6 +147,10 @@ func (w *world) acceptLosses(ready map[*partitionTruth]int) {
 			request.Topics = append(request.Topics, kmsg.ElectLeadersRequestTopic{Topic: p.tp.Topic, Partitions: []int32{p.tp.Partition}})
 		}
 	}
+	w.askToElect(request)
+}
+
+func (w *world) askToElect(request *kmsg.ElectLeadersRequest) {
 	for _, b := range w.brokers {
 		if len(request.Topics) > 0 && b.controls() {
 			b.step(func() { b.serving.Controller.ElectLeaders(request, func(*kmsg.ElectLeadersResponse) {}) })

@@ -40,6 +40,7 @@ type zkSession struct {
 	events    []zkclient.Event
 	delivered int // how many of events have been handed to the broker
 	sending   bool
+	unclosed  bool // its process has ended, and no packet has told the ensemble
 }
 
 // connected reports whether the process of a session runs.
@@ -219,7 +220,7 @@ func (s store) carryOut(op zkclient.Op) zkclient.Result {
 		}
 		result := op.DecodeReply(code, slices.Clone(reply))
 		if owner := s.c.sessions[result.Stat.EphemeralOwner]; owner != nil && s.c.w.config.presence {
-			if result.Owner = jute.OwnerDisconnected; owner.connected() {
+			if result.Owner = jute.OwnerDisconnected; owner.connected() || owner.unclosed {
 				result.Owner = jute.OwnerConnected
 			}
 		}
@@ -227,7 +228,7 @@ func (s store) carryOut(op zkclient.Op) zkclient.Result {
 	}
 	if op.Code == jute.OpDelete && op.Version == jute.VersionOfLostOwner && s.c.w.config.presence {
 		stat, _ := s.c.machine.Exists(op.Path)
-		if owner := s.c.sessions[stat.EphemeralOwner]; owner != nil && !owner.connected() {
+		if owner := s.c.sessions[stat.EphemeralOwner]; owner != nil && !owner.connected() && !owner.unclosed {
 			s.c.expire(owner, "ended by a broker")
 		}
 	}

@@ -340,16 +340,8 @@ func (w *world) move(p *partitionTruth, rng *rand.Rand) {
 func (b *broker) stop(attempts int) {
 	w := b.w
 	controller := b.meta.Image().ControllerID()
-	leave := func() {
-		w.Trace("stop", "broker %d", b.id)
-		b.closeLogs()
-		if s := w.ensemble.sessions[b.session]; s != nil {
-			w.ensemble.expire(s, "closed")
-		}
-		b.kill(false)
-	}
 	if controller < 1 || attempts == 0 {
-		leave()
+		b.exit()
 		return
 	}
 	request := kmsg.NewPtrControlledShutdownRequest()
@@ -368,11 +360,23 @@ func (b *broker) stop(attempts int) {
 			incarnation := b.incarnation
 			w.After(0, func() {
 				if b.incarnation == incarnation && b.up && !b.paused {
-					leave()
+					b.exit()
 				}
 			})
 		})
 	})
+}
+
+// exit is the end of a controlled shutdown.
+func (b *broker) exit() {
+	w := b.w
+	w.Trace("stop", "broker %d", b.id)
+	b.closeLogs()
+	unheard := w.config.scripted && w.network.split(node(b.id), ensembleNode)
+	if s := w.ensemble.sessions[b.session]; s != nil && !unheard {
+		w.ensemble.expire(s, "closed")
+	}
+	b.kill(false)
 }
 
 // closeLogs leaves the marks of a clean stop.

@@ -60,6 +60,8 @@ type network struct {
 	closedPort *broker
 	// restarted is the last connection from before all clients restarted. Nothing reaches them on those.
 	restarted uint64
+	// dropped has the messages between brokers that TCP repeats after a cut, oldest first. Only a script keeps them.
+	dropped []func()
 }
 
 func newNetwork(w *world) *network { return &network{w: w, cut: map[[2]node]bool{}} }
@@ -111,14 +113,22 @@ func (c *conn) carry(from, to node, arrive func()) {
 	at := max(n.w.Now()+n.delay(), c.last[to]+time.Microsecond)
 	c.last[to] = at
 	sender := n.w.processOf(from)
-	step := uint64(0)
+	step, incarnation := uint64(0), 0
 	if sender != nil {
-		step = sender.stepNo
+		step, incarnation = sender.stepNo, sender.incarnation
 	}
 	lost := !n.w.Calm && n.w.OneIn(n.w.config.breakOneIn)
 	n.w.At(at, func() {
 		if sender != nil && sender.aborted[step] || to >= firstClient && c.id <= n.restarted {
 			c.broken = true
+			return
+		}
+		if n.w.config.scripted && c.lost != nil && n.cut[[2]node{from, to}] {
+			n.dropped = append(n.dropped, func() {
+				if sender.incarnation == incarnation {
+					c.carry(from, to, arrive)
+				}
+			})
 			return
 		}
 		if lost || n.cut[[2]node{from, to}] || n.drops(c.client, c.server) {
@@ -134,6 +144,15 @@ func (c *conn) carry(from, to node, arrive func()) {
 		}
 		arrive()
 	})
+}
+
+// retransmit follows a change of the cuts.
+func (n *network) retransmit() {
+	dropped := n.dropped
+	n.dropped = nil
+	for _, send := range dropped {
+		send()
+	}
 }
 
 // call sends a request and hands its outcome to done, once, in the caller's context. serve

@@ -12,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/wire"
 )
@@ -26,7 +28,27 @@ func (b peersOf) AskController(ctx context.Context, request kmsg.Request) (kmsg.
 	if controller < 1 {
 		return nil, errRefused
 	}
+	if request.Key() == kmsg.ControlledShutdown.Int16() {
+		return b.askUntilReplaced(ctx, controller, request)
+	}
 	return b.ask(ctx, b.linkTo(b.alter, controller), 300*time.Millisecond, request)
+}
+
+// askUntilReplaced waits for the answer of a controller for as long as peers.Pool does.
+func (b peersOf) askUntilReplaced(ctx context.Context, controller cluster.BrokerID, request kmsg.Request) (kmsg.Response, error) {
+	runner := background.NewStepped(b.clock, b.loops)
+	ctx, cancel := runner.WithTimeout(ctx, stopMax)
+	defer cancel()
+	runner.Do(func() {
+		b.meta.Await(ctx, runner, func(image *metadata.Image) bool { return image.ControllerID() != controller })
+		cancel()
+	})
+	c, err := b.Dial(ctx, cluster.Endpoint{Host: hostOf(controller)}, wire.ClientOptions{})
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	return c.Do(ctx, request)
 }
 
 // Ask sends markers, and questions about transactions.
@@ -88,11 +110,12 @@ func (b peersOf) Endpoint(id cluster.BrokerID) (cluster.Endpoint, error) {
 // passes between the two brokers.
 type connection struct {
 	*conn
-	from, to *broker
-	clientID string // by which a broker knows the pings of its witnesses
-	closed   chan struct{}
-	err      error
-	pending  []*exchange
+	from, to  *broker
+	dialledIn int    // the incarnation of from
+	clientID  string // by which a broker knows the pings of its witnesses
+	closed    chan struct{}
+	err       error
+	pending   []*exchange
 }
 
 type exchange struct{ done func(kmsg.Response, error) }
@@ -112,12 +135,15 @@ func (b *broker) dial(ctx context.Context, w *world, me node, endpoint cluster.E
 		return nil, fmt.Errorf("no such host: %s", endpoint.Host)
 	}
 	to, incarnation := w.brokers[at], b.incarnation
+	ctx, cancel := background.NewStepped(b.clock, b.loops).WithTimeout(ctx, time.Hour)
+	defer cancel()
 	answer, err := b.await(ctx, func(done func(any, error)) {
 		var attempt func(pause time.Duration)
 		attempt = func(pause time.Duration) {
 			switch {
 			case ctx.Err() != nil || b.incarnation != incarnation:
 			case !w.config.rejects && n.blocks(me, node(to.id)):
+				b.dialling[endpoint.Host] = append(b.dialling[endpoint.Host], cancel)
 				w.After(pause, func() { attempt(2 * pause) })
 			default:
 				answer, err := to.accept(b, me, cmp.Or(options.ClientID, clientIDOf(me)))
@@ -132,6 +158,24 @@ func (b *broker) dial(ctx context.Context, w *world, me node, endpoint cluster.E
 	return answer.(*connection), nil
 }
 
+// reconnect is peers.Pool.Reconnect.
+func (b *broker) reconnect(endpoint cluster.Endpoint) {
+	for _, cancel := range b.dialling[endpoint.Host] {
+		cancel()
+	}
+	delete(b.dialling, endpoint.Host)
+	for _, to := range b.w.brokers {
+		if hostOf(to.id) != endpoint.Host || !to.listening() || to.paused || b.w.network.blocks(node(b.id), node(to.id)) {
+			continue
+		}
+		for _, c := range to.accepted {
+			if c.from == b && c.dialledIn == b.incarnation {
+				b.w.inProcess(b, b.w.network.delay(), c.Close)
+			}
+		}
+	}
+}
+
 // accept makes a connection. The kernel does that for a process that is paused, too.
 func (b *broker) accept(from *broker, client node, clientID string) (*connection, error) {
 	n, server := b.w.network, node(b.id)
@@ -142,7 +186,7 @@ func (b *broker) accept(from *broker, client node, clientID string) (*connection
 		return nil, errRefused
 	}
 	n.conns++
-	c := &connection{from: from, to: b, clientID: clientID, closed: make(chan struct{})}
+	c := &connection{from: from, dialledIn: from.incarnation, to: b, clientID: clientID, closed: make(chan struct{})}
 	c.conn = &conn{n: n, id: n.conns, client: client, server: server, last: map[node]time.Duration{}, born: b.incarnation, lost: c.reset}
 	b.accepted = append(slices.DeleteFunc(b.accepted, func(old *connection) bool { return old.err != nil }), c)
 	return c, nil
@@ -221,7 +265,11 @@ func (c *connection) reset() {
 	w := c.n.w
 	w.inProcess(c.from, c.n.delay(), func() {
 		if c.err == nil && !w.config.rejects && c.n.blocks(c.client, c.server) {
-			w.After(20*time.Millisecond, c.reset)
+			if w.config.scripted {
+				c.n.dropped = append(c.n.dropped, c.reset)
+			} else {
+				w.After(20*time.Millisecond, c.reset)
+			}
 			return
 		}
 		c.end(errReset)

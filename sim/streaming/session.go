@@ -58,7 +58,7 @@ func (b *broker) closeSession(ctx context.Context, _ zkclient.Config, old zkclie
 		if s != nil && s.connected() {
 			b.w.Fail("session-life", "session 0x%x of broker %d is closed by another process while its own runs", s.id, b.id)
 		}
-		if s != nil && !b.w.OneIn(4) {
+		if s != nil && (b.w.config.scripted || !b.w.OneIn(4)) {
 			b.w.ensemble.expire(s, "closed by the next incarnation")
 		}
 		return nil
@@ -69,12 +69,16 @@ func (b *broker) closeSession(ctx context.Context, _ zkclient.Config, old zkclie
 // pingLater keeps the session, and learns of its end.
 func (c *zkClient) pingLater() {
 	b, ensemble := c.b, c.b.w.ensemble
-	b.w.inProcess(b, b.w.config.sessionTimeout/4, func() {
+	interval := b.w.config.sessionTimeout / 4
+	if b.w.config.scripted { // the real client notices soon that it has to connect again
+		interval = 250 * time.Millisecond
+	}
+	b.w.inProcess(b, interval, func() {
 		if c.expired {
 			return
 		}
 		c.pingLater()
-		b.zk.call(b.w.config.sessionTimeout/2, func(reply func(any)) { reply(ensemble.hear(c.id)) }, func(alive any, err error) {
+		b.zk.call(2*interval, func(reply func(any)) { reply(ensemble.hear(c.id)) }, func(alive any, err error) {
 			if err == nil && !alive.(bool) {
 				c.expire()
 			} else if s := ensemble.sessions[c.id]; err == nil && s != nil {

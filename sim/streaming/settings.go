@@ -64,6 +64,10 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 		OnBound: func() { b.bound = true },
 		Logger:  b.logger(),
 	}
+	if w.config.scripted {
+		useDefaults(&config)
+		config.Reconnect = b.reconnect
+	}
 	if w.sites != nil {
 		w.sites.equip(b, &config)
 	}
@@ -122,4 +126,31 @@ func (c *config) logPeriods() commitlog.Periods {
 		periods.RetentionCheck = time.Second
 	}
 	return periods
+}
+
+// syncAfter is mostly that of a slow disk, which loses more with its power. With flusherInterval, a scripted disk stays
+// just within its second.
+func (c *config) syncAfter() time.Duration {
+	if c.scripted {
+		return 700 * time.Millisecond
+	}
+	return time.Duration(c.flushBytes%3) * time.Minute
+}
+
+func (w *world) flusherInterval() time.Duration {
+	if w.config.scripted {
+		return 250 * time.Millisecond
+	}
+	return w.Between(300*time.Millisecond, 1200*time.Millisecond)
+}
+
+// useDefaults gives a broker of Sequences the settings of a server.
+func useDefaults(config *streaming.SteppedConfig) {
+	usual := keys.DefaultBroker()
+	config.ControllerSocketTimeout, config.RequestTimeout = usual.ControllerSocketTimeout, usual.RequestTimeout
+	config.ControlledShutdownMaxRetries, config.ControlledShutdownRetryBackoff = usual.ControlledShutdownMaxRetries, usual.ControlledShutdownRetryBackoff
+	config.LeaderImbalanceCheckInterval, config.OffsetsRetentionCheckInterval = usual.LeaderImbalanceCheckInterval, usual.OffsetsRetentionCheckInterval
+	config.FetchMaxBytes, config.MaxFetchSessions, config.ElectionReplicaWait = usual.FetchMaxBytes, usual.MaxFetchSessions, scriptedReplicaWait
+	config.Replication.Settings, config.Replication.PauseLimit = replication.Settings(usual.Replication), background.PauseLimit
+	config.Replication.ReplicaLagTimeMax = scriptedLagTime
 }

@@ -95,6 +95,10 @@ type config struct {
 	keepsDeletions              bool          // ... and a delete.retention.ms that is longer than the run
 	losesRecords                bool          // committed ones, so the checker does not follow the logs; see Orphans
 	tier                        tierConfig    // see Tiering
+
+	// scripted is set for Sequences. Nothing fails or starts by chance, TCP repeats what a cut has dropped, and brokers
+	// have their default timeouts.
+	scripted bool
 }
 
 func drawConfig(rng *rand.Rand) config {

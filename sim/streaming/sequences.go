@@ -1,0 +1,163 @@
+package streaming
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+
+	"understudy/internal/checks/guarantees"
+	"understudy/sim/engine"
+)
+
+// Sequences plays every short sequence of faults, and holds the outcome to package guarantees. A seed is the number of a
+// sequence. docs/internals/simulator.md says which there are.
+var Sequences = engine.World{
+	Name: "sequences",
+	Draw: func(uint64, float64) []engine.Action { return []engine.Action{} },
+	Live: func(r *engine.Run) { play(r, sequences()[r.Seed%uint64(SequenceCount())]) },
+}
+
+// SequenceCount returns how many seeds in a row play all sequences. Later seeds repeat them with other delays of messages.
+func SequenceCount() int { return len(sequences()) }
+
+// sequence is what happens to a cluster. Each topic has a partition on brokers 1, 2, 3, and one on 2, 1, 3. The first
+// controller is broker 1 of three, or broker 4 of four.
+type sequence struct {
+	brokers   int
+	saturated bool // all followers lag, all the time
+	faults    []guarantees.Fault
+	events    []event
+}
+
+// event begins or ends a fault. Then time passes.
+type event struct {
+	fault int
+	ends  bool
+	then  gap
+}
+
+// gap lies between the timers that matter.
+type gap uint8
+
+const (
+	moment gap = iota // before a silence is noticed, and before records are fsynced
+	while             // after those, and before a session ends
+	age               // after the ends of sessions, the waits for missing replicas, and with a cut link, the lag time
+)
+
+func (s sequence) String() string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "%d brokers", s.brokers)
+	if s.saturated {
+		text.WriteString(", saturated")
+	}
+	for _, e := range s.events {
+		f := s.faults[e.fault]
+		if text.WriteString("; "); e.ends {
+			text.WriteString("end of ")
+		}
+		if fmt.Fprintf(&text, "%s %d", f.Kind, f.Broker); f.Other != 0 {
+			fmt.Fprintf(&text, "-%d", f.Other)
+		}
+		text.WriteString([...]string{", a moment", ", a while", ", an age"}[e.then])
+	}
+	return text.String()
+}
+
+// sequences are shuffled, so that any range of seeds is a sample of all.
+var sequences = sync.OnceValue(func() []sequence {
+	all := slices.Concat(pairs(3), pairs(4), triples(3), triples(4))
+	all = slices.DeleteFunc(all, sequence.mirrored)
+	rand.New(rand.NewPCG(1, 1)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all
+})
+
+// mirrored reports whether the exchange of brokers 1 and 2 gives an equal sequence that is kept.
+func (s sequence) mirrored() bool {
+	at := slices.IndexFunc(s.faults, func(f guarantees.Fault) bool { return f.Broker <= 2 && f.Other != 2 })
+	return s.brokers == 4 && at >= 0 && s.faults[at].Broker == 2
+}
+
+// graveKinds end a process, or isolate it.
+var graveKinds = []guarantees.Kind{guarantees.Stop, guarantees.Kill, guarantees.PowerLoss, guarantees.DiskLoss, guarantees.Isolation}
+
+func singleFaults(brokers int) (all []guarantees.Fault) {
+	for b := 1; b <= brokers; b++ {
+		for _, kind := range append([]guarantees.Kind{guarantees.Freeze, guarantees.Lag}, graveKinds...) {
+			if b <= 3 || kind != guarantees.Lag { // broker 4 follows nothing
+				all = append(all, guarantees.Fault{Kind: kind, Broker: b})
+			}
+		}
+		for other := b + 1; other <= brokers; other++ {
+			all = append(all, guarantees.Fault{Kind: guarantees.Cut, Broker: b, Other: other})
+		}
+	}
+	return all
+}
+
+func pairs(brokers int) (all []sequence) {
+	for _, a := range singleFaults(brokers) {
+		for _, b := range singleFaults(brokers) {
+			add := func(saturated bool, events ...event) {
+				all = append(all, sequence{brokers, saturated, []guarantees.Fault{a, b}, events})
+			}
+			for _, lasts := range []gap{while, age} {
+				add(false, event{0, false, lasts}, event{0, true, moment}, event{1, false, lasts}, event{1, true, age})
+				if !canOverlap(a, b) {
+					continue
+				}
+				for first := range 2 {
+					for between := range age + 1 {
+						add(false, event{0, false, between}, event{1, false, lasts}, event{first, true, lasts}, event{1 - first, true, age})
+					}
+				}
+				if a.Kind != guarantees.Lag && b.Kind != guarantees.Lag {
+					add(true, event{0, false, moment}, event{1, false, lasts}, event{0, true, while}, event{1, true, age})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// canOverlap reports whether the second fault can begin while the first lasts. A process that has ended can still lose
+// its machine's power or disk. A frozen one takes no SIGTERM.
+func canOverlap(first, second guarantees.Fault) bool {
+	switch {
+	case first == second:
+		return false
+	case first.Broker != second.Broker, second.Kind == guarantees.Cut:
+		return true
+	case first.Kind == guarantees.Freeze:
+		return second.Kind != guarantees.Stop
+	case first.Kind.Ends():
+		return !slices.Contains([]guarantees.Kind{guarantees.Stop, guarantees.Kill, guarantees.Freeze}, second.Kind)
+	}
+	return true
+}
+
+var orders = [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
+
+// triples strike each replica once.
+func triples(brokers int) (all []sequence) {
+	kinds := len(graveKinds)
+	for choice := range kinds * kinds * kinds {
+		for _, victims := range orders {
+			var faults []guarantees.Fault
+			for i, kind := range []int{choice % kinds, choice / kinds % kinds, choice / kinds / kinds} {
+				faults = append(faults, guarantees.Fault{Kind: graveKinds[kind], Broker: victims[i] + 1})
+			}
+			for _, back := range orders {
+				for _, gaps := range [][2]gap{{moment, moment}, {while, moment}, {while, while}, {age, age}} {
+					all = append(all, sequence{brokers, false, faults, []event{
+						{0, false, gaps[0]}, {1, false, gaps[1]}, {2, false, while},
+						{back[0], true, age}, {back[1], true, age}, {back[2], true, age},
+					}})
+				}
+			}
+		}
+	}
+	return all
+}
