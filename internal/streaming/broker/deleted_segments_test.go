@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,6 +17,7 @@ import (
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/metadata"
 )
 
@@ -101,4 +103,79 @@ func TestARepairLeavesTheRoomThatAnOperatorHasMade(t *testing.T) {
 	if size := b.logs.Get(cluster.TopicPartition{Topic: "t"}).Size(); size < (deleted+3)*recordBytes {
 		t.Errorf("the replica has %d bytes", size)
 	}
+}
+
+func TestConsumersGetWhatAnyReplicaHasOfMissingSegments(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	for name, test := range map[string]struct {
+		deleted [][]int // for each broker
+		want    []int64
+	}{
+		"alone":       {[][]int{{2}}, []int64{0, 1, 3, 4, 5}},
+		"different":   {[][]int{{1}, {3}}, []int64{0, 1, 2, 3, 4, 5}},
+		"overlapping": {[][]int{{1, 2}, {2, 3}}, []int64{0, 1, 3, 4, 5}},
+		"the first":   {[][]int{{0}, {3}}, []int64{0, 1, 2, 3, 4, 5}},
+		"reversed":    {[][]int{{3}, {0}}, []int64{0, 1, 2, 3, 4, 5}},
+	} {
+		for _, policy := range []string{"delete", "compact"} {
+			t.Run(name+"/"+policy, func(t *testing.T) {
+				t.Parallel()
+				c := newPastCluster(t, len(test.deleted))
+				c.createTopic("t", 1, int16(len(test.deleted)), map[string]*string{
+					"segment.bytes": new("100"), "cleanup.policy": &policy, "min.compaction.lag.ms": new("3600000"),
+				})
+				producer := c.client(kgo.DefaultProduceTopic("t"))
+				for range 6 {
+					must.NoError(t, producer.ProduceSync(t.Context(), kgo.KeyStringRecord("k", "v")).FirstErr())
+				}
+				for i, offsets := range test.deleted {
+					c.shutdown(i + 1)
+					for _, offset := range offsets {
+						must.NoError(t, os.Remove(filepath.Join(c.dir, fmt.Sprint(i+1), "log", "t-0", fmt.Sprintf("%020d.log", offset))))
+					}
+				}
+				var brokers []*Broker
+				for i := range test.deleted {
+					brokers = append(brokers, c.start(i+1))
+				}
+				var got, named []int64
+				for _, b := range brokers {
+					c.until("the repair", func() bool { return len(b.logs.Damaged()) == 0 })
+				}
+				for _, r := range consume(t, c.client(kgo.ConsumeTopics("t")), len(test.want)) {
+					got = append(got, r.Offset)
+				}
+				c.until("the loss is named", func() bool { return strings.Contains(c.log.String(), "from=2 next=3") == (len(got) < 6) })
+				for _, b := range brokers {
+					for _, loss := range b.logs.Get(cluster.TopicPartition{Topic: "t"}).Truncations() {
+						named = append(named, int64(loss.From))
+					}
+				}
+				if !slices.Equal(got, test.want) || len(got)+len(named) != 6 {
+					t.Errorf("offsets %v, and losses at %v", got, named)
+				}
+			})
+		}
+	}
+}
+
+func TestAMissingSegmentIsReadFromTheStore(t *testing.T) {
+	c := newTieredCluster(t, 1, 1, nil)
+	c.set("local.retention.ms", "-2")
+	c.set("local.retention.bytes", "-2")
+	c.until("the setting", func() bool {
+		config := c.log(1, 0).Config()
+		return config.LocalRetentionMs == config.RetentionMs && config.LocalRetentionBytes < 0
+	})
+	c.produce(0, 0, 20)
+	c.until("the copies", func() bool {
+		has := c.log(1, 0).Repairer().StoreMayHave
+		return !has(commitlog.Damage{Next: 21}) && has(commitlog.Damage{Next: 15})
+	})
+	c.shutdown(1)
+	must.NoError(t, os.Remove(filepath.Join(c.dir, "1", "log", "t-0", fmt.Sprintf("%020d.log", 5))))
+	c.start(1)
+	c.reconnect()
+	c.expect(0, 20)
 }

@@ -384,6 +384,7 @@ func TestGapsOfAFormerCompactionStopNoReader(t *testing.T) {
 		must.NoError(t, os.WriteFile(filepath.Join(folder, emptied), nil, 0o600))
 	}
 	must.NoError(t, os.Remove(filepath.Join(folder, "00000000000000000005.log")))
+	must.NoError(t, os.Remove(filepath.Join(folder, "segment-list.deleted"))) // as Apache's broker does
 	c.start(1)
 	c.reconnect()
 	c.set("remote.storage.enable", "true")

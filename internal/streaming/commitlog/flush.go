@@ -50,6 +50,9 @@ func (l *Log) flush(closing bool) error {
 		return l.location.fail(err)
 	}
 	l.finishFlush(plan, closing)
+	if err := l.updateList(); err != nil {
+		return l.location.fail(err)
+	}
 	return nil
 }
 

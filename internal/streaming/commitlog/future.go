@@ -326,7 +326,7 @@ func (f *future) copySmallFiles() error {
 	}
 	entries = slices.DeleteFunc(entries, func(entry fs.DirEntry) bool {
 		leftOver := slices.Contains([]string{deletedSuffix, cleanedSuffix, ".tmp"}, filepath.Ext(entry.Name()))
-		return leftOver || copied[entry.Name()]
+		return (leftOver && entry.Name() != segmentListName) || copied[entry.Name()]
 	})
 	return f.copyFiles(entries, f.log.location.path(), f.path)
 }

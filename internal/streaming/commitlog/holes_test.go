@@ -19,6 +19,7 @@ func TestAHoleBetweenSegmentsIsFoundAndRepaired(t *testing.T) {
 	want, second := allValues(t, l), l.published.segments[1]
 	path, size := second.log.path(), second.length()
 	must.NoError(t, m.Close(true))
+	must.NoError(t, mem.Remove(l.location.filePath(segmentListName))) // as after Apache's broker
 	other := openLog(t, openManager(t, testConfig(mem.Clone(), testDir)), movedConfig())
 	read := func(from cluster.Offset) ([]byte, cluster.Offset, error) {
 		slice, err := other.Read(from, 700, other.EndOffset(), true)
@@ -68,7 +69,7 @@ func TestAHoleBetweenSegmentsIsFoundAndRepaired(t *testing.T) {
 	}
 }
 
-// A power loss has kept the deletion of the old segments, and not the new leader epochs.
+// A power loss has kept another program's deletion of the old segments, and not the new leader epochs.
 func TestOldLeaderEpochsAfterACrashAreNoLostBeginning(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, openManager(t, testConfig(mem, testDir)), movedConfig())
@@ -79,7 +80,7 @@ func TestOldLeaderEpochsAfterACrashAreNoLostBeginning(t *testing.T) {
 	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
 		err = errors.Join(err, disk.Remove(l.location.filePath(offsetName(0, suffix))))
 	}
-	must.NoError(t, err)
+	must.NoError(t, errors.Join(err, disk.Remove(l.location.filePath(segmentListName))))
 	if l = openLog(t, openManager(t, testConfig(disk, testDir)), movedConfig()); l.StartOffset() != first || len(l.Damages()) > 0 {
 		t.Errorf("it starts at %d, not %d, with %v", l.StartOffset(), first, l.Damages())
 	}
@@ -89,17 +90,22 @@ func TestOldLeaderEpochsAfterACrashAreNoLostBeginning(t *testing.T) {
 func TestALostBeginningOutlastsAPowerLoss(t *testing.T) {
 	compacted := movedConfig()
 	compacted.Compact, compacted.Delete = true, false
-	t.Run("delete", func(t *testing.T) { loseBeginning(t, movedConfig()) })
-	t.Run("compact", func(t *testing.T) { loseBeginning(t, compacted) })
+	for _, listed := range []bool{true, false} {
+		t.Run("delete", func(t *testing.T) { loseBeginning(t, movedConfig(), listed) })
+		t.Run("compact", func(t *testing.T) { loseBeginning(t, compacted, listed) })
+	}
 }
 
-func loseBeginning(t *testing.T, config LogConfig) {
+func loseBeginning(t *testing.T, config LogConfig, listed bool) {
 	mem := vfs.NewMem()
 	m := openManager(t, testConfig(mem, testDir))
 	l := openLog(t, m, config)
 	grow(t, l, 40, "v")
 	next := l.published.segments[1].base
 	err := m.Close(true)
+	if !listed {
+		must.NoError(t, mem.Remove(l.location.filePath(segmentListName)))
+	}
 	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
 		err = errors.Join(err, mem.Remove(l.location.filePath(offsetName(0, suffix))))
 	}

@@ -73,7 +73,7 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 	if segments, start, err = l.reachStart(segments, start, end, highWatermark); err != nil {
 		return err
 	}
-	if segments, recoveryPoint, err = l.addPlaceholderSegment(segments, clean, start, recoveryPoint); err != nil {
+	if segments, recoveryPoint, err = l.addPlaceholders(segments, clean, start, recoveryPoint); err != nil {
 		return err
 	}
 	if len(segments) == 0 {
@@ -89,6 +89,9 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 		committed = 0
 	}
 	l.publish(segments, start, end, committed)
+	if err := l.findHoles(); err != nil {
+		return err
+	}
 	if err := l.fitCheckpoints(); err != nil {
 		return err
 	}
@@ -103,6 +106,9 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 		return err
 	}
 	l.prepareWriter(clean, recoveryPoint, highWatermark)
+	if err := l.fitList(); err != nil {
+		return err
+	}
 	if l.log.HasRemote() && !l.log.writer.remote.exists.Load() { // from Apache's broker
 		if err := unlessFull(l.log.pinStart()); err != nil {
 			return err
@@ -129,6 +135,9 @@ func (l *loader) findFiles(reached cluster.Offset) (segments []*segment, cleaned
 	}
 	l.found = slices.Clone(entries)
 	l.location.bare.Store(reached <= 0 && isBare(entries))
+	if err := l.loadList(); err != nil {
+		return nil, 0, err
+	}
 	replaced, changed, err := l.finishSwaps(entries)
 	if err == nil && changed {
 		entries, err = l.location.files.fs.List(l.location.path())
@@ -259,6 +268,7 @@ func (l *loader) finishSwaps(entries []fs.DirEntry) (replaced []cluster.Offset, 
 			replaced = append(replaced, base)
 		}
 		switch {
+		case name == segmentListName:
 		case name == stagedMetadataName:
 			if kept, err := l.keepStagedTopicID(); err != nil {
 				return nil, false, err

@@ -35,6 +35,8 @@ type location struct {
 	configured atomic.Bool // a topic's configuration was set; until then retention is off
 	closed     atomic.Bool
 	bare       atomic.Bool // see bare.go; changed under the writer's lock
+
+	listed segmentList // as on disk; belongs to the holder of Log.maintenance
 }
 
 // folder is the partition's directory.
@@ -118,6 +120,9 @@ func (h *location) nowMs() int64 { return h.now().UnixMilli() }
 // Readers that hold a file keep it. Either kind of broker deletes the files at its start. Their names
 // differ from Apache's, whose deleted segments show which ones were compacted (finishSwaps).
 func (h *location) dropSegments(dropped []*segment) error {
+	if err := h.unlist(dropped); err != nil {
+		return err
+	}
 	for _, s := range dropped {
 		if err := s.keepTxnIndex(); err != nil {
 			return err

@@ -30,6 +30,8 @@ type Log struct {
 	joining      markerFile  // see joining.go
 	joiningKnown atomic.Bool // this process has called SetJoining
 
+	copiedBelow atomic.Pointer[cluster.Offset] // see NoteCopied; nil: unknown
+
 	// moving is held during each step of a move to another log directory. It is taken first.
 	moving sync.Mutex
 	future atomic.Pointer[future] // the copy that the move makes; nil if there is no move
@@ -224,7 +226,7 @@ func (l *Log) EpochForOffset(offset cluster.Offset) cluster.LeaderEpoch {
 	return l.epochs.forOffset(offset)
 }
 
-// writeSmallFiles writes the epoch checkpoint and partition.metadata if they have changed.
+// writeSmallFiles writes the epoch checkpoint, partition.metadata and the segmentList if they have changed.
 func (l *Log) writeSmallFiles(durable bool) error {
 	if l.location.bare.Load() {
 		return nil
@@ -232,7 +234,10 @@ func (l *Log) writeSmallFiles(durable bool) error {
 	if err := l.writeTopicID(durable); err != nil {
 		return err
 	}
-	return l.checker.writeEpochs(durable)
+	if err := l.checker.writeEpochs(durable); err != nil {
+		return err
+	}
+	return l.updateList()
 }
 
 // writeEpochs writes the epoch checkpoint if it has changed.

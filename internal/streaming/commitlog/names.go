@@ -25,9 +25,10 @@ const (
 	epochBeginName        = "leader-epoch-begin"   // ours: see EpochBegin
 	offsetGapsName        = "offset-gaps"          // ours: see markerFile
 	lowerEpochsName       = "leader-epochs-decrease"
-	joiningName           = "replica-joining" // ours: see joining.go
-	remoteRecordsName     = "remote-records"  // ours: see twostarts.go
-	moveSourceName        = "move-source"     // ours: see future.takeOver
+	joiningName           = "replica-joining"              // ours: see joining.go
+	remoteRecordsName     = "remote-records"               // ours: see twostarts.go
+	segmentListName       = "segment-list" + deletedSuffix // ours: see segmentList
+	moveSourceName        = "move-source"                  // ours: see future.takeOver
 	moveTargetName        = "move-target"
 	partitionMetadataName = "partition.metadata"
 	stagedMetadataName    = partitionMetadataName + ".tmp"

@@ -208,7 +208,6 @@ func (r Repairer) replace(old []ClosedSegment, damages []Damage, agreed cluster.
 	if err := replacement.Commit(); err != nil {
 		return err
 	}
-	l.location.forgetLostBeginning(damages[0])
 	l.writer.Lock()
 	defer l.writer.Unlock()
 	if err := l.writer.reloadProducers(l.published.end); err != nil {

@@ -442,9 +442,13 @@ func (r *Replacement) commit() error {
 			return l.location.fail(err)
 		}
 	}
+	if err := l.location.unlist([]*segment{r.old[0].segment, r.old[len(r.old)-1].segment}); err != nil {
+		return l.location.fail(err)
+	}
 	if err := r.swap(names); err != nil {
 		return l.location.fail(err)
 	}
+	l.location.background(taskFiles) // lists the new segments
 	return nil
 }
 

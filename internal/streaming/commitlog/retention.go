@@ -29,6 +29,11 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 	}
 	l.maintenance.Lock() // a replacement in progress would bring deleted segments back
 	defer l.maintenance.Unlock()
+	// Appends do not wait for the list. If the count fails, the next one reports that.
+	count, _ := l.published.countOld(config, nowMs, l.writer.truncations)
+	if err := l.location.unlist(l.published.view().segments[:count]); err != nil {
+		return l.location.fail(err)
+	}
 	l.writer.Lock()
 	defer l.writer.Unlock()
 	count, err := l.published.countOld(config, nowMs, l.writer.truncations)

@@ -37,6 +37,7 @@ type segment struct {
 	// timesChecked reports that this process made the time index.
 	timesChecked atomic.Bool
 	endChecked   atomic.Bool                 // see checkEnd
+	fullSize     atomic.Int64                // that of the segmentList, if the file has lost its end; otherwise 0
 	inherited    bool                        // it had batches at the start
 	understated  atomic.Bool                 // this process has stored a batch that understates
 	recordTimes  atomic.Pointer[recordTimes] // see largestOfRecords
@@ -94,6 +95,7 @@ func (s *segment) moved(at *location) *segment {
 	fresh.hasTxnIndex.Store(s.hasTxnIndex.Load())
 	fresh.timesChecked.Store(s.timesChecked.Load())
 	fresh.understated.Store(s.understated.Load())
+	fresh.fullSize.Store(s.fullSize.Load())
 	fresh.integrity.inherit(&s.integrity, fresh.log.path())
 	fresh.replaced, fresh.inherited, fresh.createdMs = s.replaced, s.inherited, s.createdMs
 	fresh.sinceEntry, fresh.firstTimestamp, fresh.hasFirst = s.sinceEntry, s.firstTimestamp, s.hasFirst

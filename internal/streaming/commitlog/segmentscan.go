@@ -292,5 +292,8 @@ func (c *checker) rescan(s *segment) error {
 	if err != nil {
 		return err
 	}
+	if s.fullSize.Load() > 0 {
+		found.addMissingEnd(s, now.endOf(at))
+	}
 	return c.applyScan(s, found, at == len(now.segments)-1)
 }

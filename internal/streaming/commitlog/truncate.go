@@ -90,6 +90,9 @@ func (w *writer) truncate(offset cluster.Offset) error {
 	if err := w.lowerRecoveryPoint(end); err != nil {
 		return w.location.fail(err)
 	}
+	if err := w.location.unlist(w.published.segments[keep-1:]); err != nil {
+		return w.location.fail(err)
+	}
 	dropped := w.published.segments[keep:]
 	w.published.Lock()
 	p := w.published
@@ -196,6 +199,7 @@ func (s *segment) cut(size int64, end cluster.Offset) error {
 		return fmt.Errorf("truncate %s: %w", s.log.path(), err)
 	}
 	s.size.Store(size)
+	s.fullSize.Store(0)
 	s.writtenBack.Store(0)
 	s.integrity.truncate(size)
 	s.dataSynced = false

@@ -105,6 +105,9 @@ func (l *loader) findLogStart() {
 	l.published.logStart = min(start, l.published.start)
 }
 
+// NoteCopied says below which offset tiered storage has the records.
+func (l *Log) NoteCopied(below cluster.Offset) { l.copiedBelow.Store(&below) }
+
 // DropCopied applies local retention to the segments that end at or below an offset: the caller knows that tiered
 // storage has them. epoch is that of the record before the offset, in case the log has been truncated since.
 // It also closes an active segment that is past local retention, so that it gets copied.
@@ -122,6 +125,11 @@ func (l *Log) dropCopiedOnce(below cluster.Offset, epoch cluster.LeaderEpoch) er
 	now, truncations, nowMs := l.published.view(), l.writer.truncations, l.location.expiryMs()
 	l.writer.Unlock()
 	old, err := now.countOldBelow(l.HighWatermark(), &config, nowMs, truncations) // without locks: it may read whole segments
+	for _, d := range l.Damages() {                                               // readers then get the store's copy
+		if d.IsHole() && d.Next <= below {
+			old = max(old, now.floor(d.Next))
+		}
+	}
 	if old == 0 {
 		return err
 	}
@@ -143,7 +151,7 @@ func (l *Log) dropCopiedOnce(below cluster.Offset, epoch cluster.LeaderEpoch) er
 		}
 		// A roll does not fsync its snapshot, and no earlier one will be left.
 		snapshot := l.location.filePath(offsetName(now.segments[count].base, snapshotSuffix))
-		if err := cmp.Or(syncPath(l.location.files.fs, snapshot), l.pinStart()); err != nil {
+		if err := cmp.Or(syncPath(l.location.files.fs, snapshot), l.pinStart(), l.location.unlist(now.segments[:count])); err != nil {
 			return l.location.failUnlessFull(err)
 		}
 	}

@@ -17,27 +17,19 @@ var errHolderDown = errors.New("a replica that may have the records is down")
 
 // giveUpBeginning is for a leader that has lost its first segments. It moves the start to the first offset that another
 // replica has, or after the damage. All of them must answer, because followers delete what is before their leader's start.
-// Consumers cannot read meanwhile, so the leader waits only ReplicaWait for an offline replica. It waits without a limit if
-// fewer than min.insync.replicas have lost the records, because acks=all promises to survive that.
 func (r *Repairer) giveUpBeginning(
 	ctx context.Context, log *commitlog.Log, state State, other peers.Partition, damage commitlog.Damage, tried *attempts,
 ) error {
 	if state.Committed < damage.Next {
 		return commitlog.ErrMayDiverge
 	}
-	absent := r.noteAbsent(log, state, tried)
-	if len(absent) > 0 && (r.ReplicaWait == 0 || r.Now().Sub(tried.absentSince) < r.ReplicaWait) {
-		return errHolderDown
+	absent, err := r.mayGiveUp(ctx, log, state, other, damage, tried)
+	if err != nil {
+		return err
 	}
-	from, first, losers := log.StartOffset(), damage.Next, int32(1)
-	for _, id := range state.Replicas {
-		if id == r.Self || slices.Contains(absent, id) {
-			continue
-		}
+	from, first := log.StartOffset(), damage.Next
+	for _, id := range r.others(state, absent) {
 		err := r.visit(ctx, id, other, func(source peers.Partition) (err error) {
-			if _, _, err := source.Fetch(ctx, damage.Next, 1); err == nil { // one that lags has never had them
-				losers++
-			}
 			first, err = firstOffsetOf(ctx, source, from, first)
 			return err
 		})
@@ -45,16 +37,47 @@ func (r *Repairer) giveUpBeginning(
 			return err
 		}
 	}
-	if len(absent) > 0 && losers < log.Config().MinInsyncReplicas {
-		return errHolderDown
-	}
-	err := log.Repairer().SkipLostBeginning(first)
+	err = log.Repairer().SkipLostBeginning(first)
 	if err == nil && from < first && len(absent) > 0 {
 		r.Logger.Error("the first records are given up, though a replica that is down may have them", "topic", other.TP.Topic,
 			"partition", other.TP.Partition, "from", from, "start", first, "down", absent, "waited", r.ReplicaWait,
 			"remedy", "to keep them, copy the partition's folder there before that broker starts")
 	}
 	return err
+}
+
+// mayGiveUp returns the replicas without which a leader may decide that records are lost. Consumers cannot read meanwhile,
+// so it waits only ReplicaWait for an offline replica. It waits without a limit if fewer than min.insync.replicas have lost
+// the records, because acks=all promises to survive that.
+func (r *Repairer) mayGiveUp(
+	ctx context.Context, log *commitlog.Log, state State, other peers.Partition, damage commitlog.Damage, tried *attempts,
+) (absent []cluster.BrokerID, err error) {
+	absent = r.noteAbsent(log, state, tried)
+	if len(absent) == 0 {
+		return nil, nil
+	}
+	if r.ReplicaWait == 0 || r.Now().Sub(tried.absentSince) < r.ReplicaWait {
+		return nil, errHolderDown
+	}
+	losers := int32(1)
+	for _, id := range r.others(state, absent) {
+		err := r.visit(ctx, id, other, func(source peers.Partition) error {
+			_, _, err := source.Fetch(ctx, damage.Next, 1)
+			return err
+		})
+		if err == nil { // one that lags has never had them
+			losers++
+		}
+	}
+	if losers < log.Config().MinInsyncReplicas {
+		return nil, errHolderDown
+	}
+	return absent, nil
+}
+
+// others returns the replicas that must answer before records are given up.
+func (r *Repairer) others(state State, absent []cluster.BrokerID) []cluster.BrokerID {
+	return slices.DeleteFunc(slices.Clone(state.Replicas), func(id cluster.BrokerID) bool { return id == r.Self || slices.Contains(absent, id) })
 }
 
 // noteAbsent returns the replicas that are not alive. Their wait begins again with each change. It runs in any role, so that

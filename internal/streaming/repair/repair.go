@@ -21,6 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/platform/queue"
@@ -186,7 +187,10 @@ func (r *Repairer) noteFailure(log *commitlog.Log, damage commitlog.Damage, trie
 	}
 }
 
-var errNoSource = errors.New("no other replica is alive")
+var (
+	errNoSource    = errors.New("no other replica is alive")
+	errNoWholeCopy = errors.New("no running replica has all the records")
+)
 
 // agreed returns up to which offset the log has the same history as the committed records of other
 // replicas, and the leader epoch in which they must be for that. For a follower, these are the records that
@@ -212,6 +216,10 @@ func (r *Repairer) repair(ctx context.Context, log *commitlog.Log, replica Repli
 		return commitlog.ErrMayDiverge
 	}
 	other := peers.Partition{TP: log.TopicPartition(), Epoch: epoch}
+	salvageable := state.Leads && damage.IsHole() && !repairer.IsLostBeginning(damage)
+	if salvageable && !log.Config().Compact {
+		return r.salvage(ctx, log, state, other, damage, tried)
+	}
 	err := r.copy(ctx, state, other, func(source peers.Partition) error {
 		data, err := readDamaged(ctx, source, log, damage)
 		if err != nil {
@@ -228,9 +236,16 @@ func (r *Repairer) repair(ctx context.Context, log *commitlog.Log, replica Repli
 			return repairer.RepairShortened(damage, agreed, read)
 		})
 	}
+	if salvageable && errors.Is(err, errNoWholeCopy) {
+		return r.salvage(ctx, log, state, other, damage, tried)
+	}
 	if err != nil && state.Leads && repairer.IsLostBeginning(damage) {
+		before := log.StartOffset()
 		if why := r.giveUpBeginning(ctx, log, replica.RepairState(), other, damage, tried); why != nil {
 			return errors.Join(err, why)
+		}
+		if log.StartOffset() == before && errors.Is(err, errNoWholeCopy) { // the replica with the beginning has a later hole
+			return r.salvage(ctx, log, state, other, damage, tried)
 		}
 		if log.StartOffset() >= damage.Next { // otherwise the next attempt copies the rest
 			err = nil
@@ -241,13 +256,17 @@ func (r *Repairer) repair(ctx context.Context, log *commitlog.Log, replica Repli
 
 // copy calls from with one replica at a time, until it succeeds.
 func (r *Repairer) copy(ctx context.Context, state State, other peers.Partition, from func(peers.Partition) error) error {
-	failures := errNoSource
+	failures, allLack := errNoSource, true
 	for _, id := range r.sources(state) {
 		err := r.visit(ctx, id, other, from)
 		if err == nil || errors.As(err, new(*commitlog.NoRoomError)) {
 			return err
 		}
 		failures = errors.Join(failures, fmt.Errorf("broker %d: %w", id, err))
+		allLack = allLack && errors.Is(err, kerr.OffsetOutOfRange)
+	}
+	if allLack {
+		return errors.Join(errNoWholeCopy, failures)
 	}
 	return failures
 }

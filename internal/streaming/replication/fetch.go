@@ -431,7 +431,7 @@ func (op *fetchOp) readPart(part *FetchPart, v *view, result *FetchResult, maxBy
 		}
 		// Another replica's repairer must not wait for this one, which may be waiting for it.
 		damaged, ok := errors.AsType[*commitlog.DamageError](err)
-		if ok && op.request.Caller == Broker && v.host.log.Repairer().IsLostBeginning(damaged.Damage) {
+		if ok && op.request.Caller == Broker && damaged.Damage.IsHole() {
 			result.Err = kerr.OffsetOutOfRange
 		}
 		return 0

@@ -302,6 +302,7 @@ func (t *Tier) trim(p *partition) error {
 	err := t.view(p.log, func(copies *catalog.Copies, lineage catalog.Lineage) {
 		lost, below = copies.LostEpochs(lineage), min(copies.Uncopied(lineage), max(cluster.Offset(p.trusted.Load()), lineage.LocalStart))
 		epoch = lineage.EpochAt(below - 1)
+		p.log.NoteCopied(copies.Uncopied(lineage))
 	})
 	if err != nil {
 		return err

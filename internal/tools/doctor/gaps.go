@@ -75,9 +75,9 @@ func indexes(folder string, hole [2]int64) bool {
 const lostFilesRemedy = "If other brokers have the partition, stop this broker, move the partition's folder away, and start it: " +
 	"it copies the records from the others. Otherwise restore the files from a backup."
 
-// gapRemedy ends the wait at a hole between segments.
-const gapRemedy = "If no replica has a segment from the middle of a log, consumers wait there. To let them skip its records, do this " +
-	"on each broker with a replica: stop it, create an empty file offset-gaps in the partition's folder, and start it."
+// gapRemedy says how the wait at a hole between segments ends.
+const gapRemedy = "If no replica has a segment from the middle of a log, consumers skip its records. Start the brokers of all " +
+	"replicas: the leader may wait for their answers."
 
 // hasFiles reports whether a folder has files that match one of the patterns.
 func hasFiles(folder string, patterns ...string) bool {
@@ -133,7 +133,7 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 			case indexes(folder, hole):
 				found.add(Critical, lacks+", which its indexes have: a segment is missing or was cut.", lostFilesRemedy+" "+gapRemedy)
 			case log.sparse, hole[1] <= cleaned[folder]:
-			case clean || !hasFiles(folder, "offset-gaps", "*.deleted", "*.swap"): // a cleaner can be ahead of its checkpoint
+			case clean || !hasFiles(folder, "offset-gaps", "0*.deleted", "*.swap"): // a cleaner can be ahead of its checkpoint
 				found.add(Warning, lacks+". Unless the topic is or was compacted, a segment is missing.", lostFilesRemedy+" "+gapRemedy)
 			}
 		}

@@ -119,7 +119,7 @@ func TestARepairWithoutRoomIsNamed(t *testing.T) {
 
 func TestDamageNamesTheWayPastAHole(t *testing.T) {
 	s := &admin.ClusterState{Brokers: []int32{1}, Ends: &admin.Ends{Damaged: []string{"t-0"}}}
-	if found := checkPartitions(s); len(found) != 1 || !strings.Contains(found[0].Remedy, "empty file offset-gaps") {
+	if found := checkPartitions(s); len(found) != 1 || !strings.Contains(found[0].Remedy, gapRemedy) {
 		t.Errorf("%+v", found)
 	}
 }

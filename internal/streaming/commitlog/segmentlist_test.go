@@ -1,0 +1,140 @@
+package commitlog
+
+import (
+	"fmt"
+	"math/rand"
+	"slices"
+	"strings"
+	"testing"
+
+	"understudy/internal/checks/must"
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
+)
+
+// listedLog returns a compacted log with five closed segments of two records.
+func listedLog(t *testing.T, fsys vfs.FS) (*Manager, *Log) {
+	t.Helper()
+	m := steppedCleaner(t, fsys, newClock(someTime))
+	l := openLog(t, m, smallSegments())
+	for i := range 5 {
+		keyed(t, l, someTime, "busy", "v")
+		keyed(t, l, someTime, fmt.Sprint(i), "v")
+		closeSegment(t, l)
+	}
+	must.NoError(t, m.writeAllCheckpoints())
+	return m, l
+}
+
+func TestTheListShowsWhatALogLacks(t *testing.T) {
+	mem := vfs.NewMem()
+	_, l := listedLog(t, mem)
+	for _, test := range []struct {
+		deleted, halved []cluster.Offset
+		want            string
+	}{
+		{deleted: []cluster.Offset{0, 2}, want: "0-4 "},
+		{deleted: []cluster.Offset{2, 6, 8}, want: "2-4 6-10 "},
+		{deleted: []cluster.Offset{4}, halved: []cluster.Offset{2}, want: "3-6 "},
+	} {
+		disk := mem.Clone()
+		for _, base := range test.deleted {
+			for _, suffix := range segmentSuffixes {
+				must.NoError(t, disk.RemoveAll(l.location.filePath(offsetName(base, suffix))))
+			}
+		}
+		for _, base := range test.halved {
+			path := l.location.filePath(offsetName(base, logSuffix))
+			data := content(t, disk, path)
+			_, first := WholeBatches(data[:len(data)-1])
+			must.NoError(t, vfs.WriteFile(disk, path, data[:first], true))
+		}
+		must.NoError(t, disk.SyncDir(l.Path()))
+		for start := range 3 {
+			m := steppedCleaner(t, disk, newClock(someTime))
+			found, got := openLog(t, m, smallSegments()), ""
+			m.Scrub()
+			m.Background()
+			for _, d := range found.Damages() {
+				got += fmt.Sprintf("%d-%d ", d.First, d.Next)
+			}
+			if got != test.want || found.StartOffset() != 0 || found.EndOffset() != 10 {
+				t.Errorf("%+v, start %d: holes %q between %d and %d", test, start, got, found.StartOffset(), found.EndOffset())
+			}
+			must.NoError(t, m.Close(start == 1))
+			disk = disk.Crash(nil)
+		}
+	}
+}
+
+// The process dies, or the power fails, before each operation on the disk.
+func TestTheListNeverSaysTooMuch(t *testing.T) {
+	for name, change := range map[string]func(*Manager, *Log) error{
+		"retention": func(_ *Manager, l *Log) error {
+			l.SetConfig(LogConfig{Delete: true, RetentionMs: -1, RetentionBytes: l.Size() / 2, SegmentBytes: 1000, MaxMessageBytes: 1000})
+			defer l.SetConfig(smallSegments())
+			return l.deleteOld(someTime)
+		},
+		"compaction": func(m *Manager, l *Log) error { return m.cleaner.cleanAll(l) },
+		"truncation": func(_ *Manager, l *Log) error { return l.TruncateTo(2) },
+		"restart":    func(_ *Manager, l *Log) error { return l.TruncateFullyAndStartAt(20) },
+	} {
+		mem, random, watching := vfs.NewMem(), rand.New(rand.NewSource(1)), false
+		var disks []*vfs.Mem
+		m, l := listedLog(t, vfs.WithFaults(mem, func(op vfs.Operation, _ string) error {
+			if watching && op != vfs.OpRead {
+				disks = append(disks, mem.Clone(), mem.Crash(random))
+			}
+			return nil
+		}))
+		watching = true
+		must.NoError(t, change(m, l))
+		keyed(t, l, someTime, "last", "v")
+		closeSegment(t, l)
+		watching = false
+		for i, disk := range disks {
+			list, _ := readSegmentList(disk, l.Path())
+			for _, s := range list {
+				if info, err := disk.Stat(l.location.filePath(offsetName(s.base, logSuffix))); err != nil || info.Size() < s.size {
+					t.Fatalf("%s, disk %d: %+v is listed, but not there: %v", name, i, s, err)
+				}
+			}
+		}
+		if list, err := readSegmentList(mem, l.Path()); err != nil || len(list) != len(l.published.segments)-1 {
+			t.Errorf("%s: the list ends as %v, %v", name, list, err)
+		}
+	}
+}
+
+func TestAStartReadsTheListOnce(t *testing.T) {
+	mem := vfs.NewMem()
+	m, _ := listedLog(t, mem)
+	must.NoError(t, m.Close(true))
+	var ops []vfs.Operation
+	steppedCleaner(t, vfs.WithFaults(mem, func(op vfs.Operation, path string) error {
+		if strings.Contains(path, segmentListName) {
+			ops = append(ops, op)
+		}
+		return nil
+	}), newClock(someTime)).Background()
+	if !slices.Equal(ops, []vfs.Operation{vfs.OpOpen, vfs.OpRead}) {
+		t.Error(ops)
+	}
+}
+
+func TestADamagedListIsMadeAgain(t *testing.T) {
+	mem := vfs.NewMem()
+	_, l := listedLog(t, mem)
+	path := l.location.filePath(segmentListName)
+	right := content(t, mem, path)
+	for i := range right {
+		disk, wrong := mem.Clone(), slices.Clone(right)
+		wrong[i] ^= 1
+		must.NoError(t, vfs.WriteFile(disk, path, wrong, true))
+		m := steppedCleaner(t, disk, newClock(someTime))
+		m.Background()
+		if len(m.Damaged()) > 0 || !slices.Equal(content(t, disk, path), right) {
+			t.Errorf("byte %d: damage is reported, or the list differs", i)
+		}
+	}
+}
