@@ -80,7 +80,7 @@ func (b *broker) dirFailed(dir string, err error) {
 	})
 }
 
-// damage changes a file of a broker that is down, or deletes files that are derived from the records. It
+// damage changes a file of a broker that is down, or deletes a segment, or files that are derived from the records. It
 // leaves out partition.metadata and its staged copy: with another topic id, the log belongs to another topic
 // (INCONSISTENT_TOPIC_ID, as in Kafka) until an operator removes the file.
 func (b *broker) damage(rng *rand.Rand) {
@@ -108,9 +108,30 @@ func (b *broker) damage(rng *rand.Rand) {
 	if some := endingWith(".log", ".log", ".log", ".txnindex", ""); len(some) > 0 {
 		files = some
 	}
-	if len(files) > 0 {
-		b.corrupt(files[rng.IntN(len(files))], rng)
+	if len(files) == 0 {
+		return
 	}
+	name := files[rng.IntN(len(files))]
+	if b.mayLose(name) && rng.IntN(2) == 0 {
+		b.deleteSegment(name)
+	} else {
+		b.corrupt(name, rng)
+	}
+}
+
+// mayLose reports whether a file is a segment whose loss a start notices. A tiered log may begin with any segment.
+func (b *broker) mayLose(name string) bool {
+	folder := path.Base(path.Dir(name))
+	at := slices.Index(commitlog.ListedFiles(b.disk, path.Dir(name)), name)
+	return at > 0 || (at == 0 && !b.w.config.tiers(folder[:strings.LastIndex(folder, "-")]))
+}
+
+func (b *broker) deleteSegment(name string) {
+	if err := errors.Join(b.disk.Remove(name), b.disk.SyncDir(path.Dir(name))); err != nil {
+		b.w.Fail("recovery", "broker %d: %v", b.id, err)
+	}
+	b.w.Trace("damage", "broker %d: the segment %s is deleted", b.id, name)
+	b.corrupted, b.stray = true, false
 }
 
 // corrupt flips a bit of a file, or overwrites a stretch with data from another place.

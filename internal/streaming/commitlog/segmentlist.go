@@ -58,6 +58,15 @@ func readSegmentList(fsys vfs.FS, folder string) (segmentList, error) {
 	return decodeSegmentList(data), err
 }
 
+// ListedFiles returns the paths of the closed segments that a partition's folder must have; none without a readable list.
+func ListedFiles(fsys vfs.FS, folder string) (paths []string) {
+	list, _ := readSegmentList(fsys, folder)
+	for _, s := range list {
+		paths = append(paths, filepath.Join(folder, offsetName(s.base, logSuffix)))
+	}
+	return paths
+}
+
 // loadList reads the list, if the folder has one.
 func (l *loader) loadList() (err error) {
 	at := l.location
