@@ -45,3 +45,19 @@ func TestOldBeginningsOpen(t *testing.T) {
 		t.Errorf("the damages are %+v", found)
 	}
 }
+
+// TestAStoredListOfSegmentsCounts opens two logs of eight segments with one record each, after one file is deleted.
+func TestAStoredListOfSegmentsCounts(t *testing.T) {
+	archive, err := zip.OpenReader("testdata/segment-list.zip")
+	must.NoError(t, err)
+	defer archive.Close()
+	dir := t.TempDir()
+	must.NoError(t, os.CopyFS(dir, archive))
+	must.NoError(t, os.Remove(dir+"/log/oldc-0/"+offsetName(3, logSuffix)))
+	config := testConfig(vfs.OS(), dir+"/log")
+	config.ClusterID = ""
+	damaged := openManager(t, config).Damaged()
+	if len(damaged) != 1 || damaged[0].EndOffset() != 8 || damaged[0].Damages()[0].First != 3 {
+		t.Errorf("%d logs are damaged, or not at offset 3", len(damaged))
+	}
+}
