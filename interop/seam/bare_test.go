@@ -23,12 +23,12 @@ func TestApacheTakesBareLogs(t *testing.T) {
 	harness.CreateTopics(t, a.admin, partitions, 1, nil, topic)
 	var bare []int32
 	for number := range int32(partitions) {
-		if files, err := os.ReadDir(filepath.Join(a.node.DataDir(), fmt.Sprint(topic, "-", number))); err == nil && len(files) == 0 {
+		if files, err := os.ReadDir(filepath.Join(a.node.DataDir(), fmt.Sprint(topic, "-", number))); err == nil && len(files) <= 1 { // the topic id
 			bare = append(bare, number)
 		}
 	}
 	if len(bare) < 2 {
-		t.Fatalf("only the partitions %v have empty folders", bare)
+		t.Fatalf("only the partitions %v have no segment", bare)
 	}
 	write := func(partition int32, value string) {
 		t.Helper()
