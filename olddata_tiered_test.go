@@ -13,10 +13,11 @@ import (
 	"understudy/internal/checks/must"
 )
 
-// TestOldStoresOpen reads three remote records, and copies a fourth. The first store has no marker.
+// TestOldStoresOpen reads three remote records, and copies a fourth. The first store has no marker. The last one has
+// the reach in its marker, and a transaction with receipts.
 func TestOldStoresOpen(t *testing.T) {
 	longtest.Slow(t)
-	for _, commit := range []string{"dd14fafa", "7c708a24"} {
+	for _, commit := range []string{"dd14fafa", "7c708a24", "e50c190b"} {
 		t.Run(commit, func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, commit+"-tiered", "tiered", dir)

@@ -33,9 +33,8 @@ func (s *story) write(status lifecycle.Status, topic string, renewed bool, recei
 	}
 	builder := record.NewBuilder(record.DefaultOptions())
 	builder.Append(s.nowMs, nil, value.AppendTo(nil), record.Header{Key: lifecycle.ReceiptsHeader, Value: receipts})
-	data, err := builder.Build()
+	batch, err := builder.Build()
 	must.NoError(s.t, err)
-	batch := record.Batch(data)
 	batch.SetBaseOffset(s.offset)
 	s.offset++
 	for r, err := range batch.Records(1 << 10) {
