@@ -67,8 +67,8 @@ var standbyBugs = []mutant.Bug{
 	},
 	{
 		Name: "a copy gives producers other ids",
-		Edits: append(when(inPlan+"copy.go", `compared.Difference != ""`, "false"), stmt(inPlan+"copy.go", "c.note(r.End, r.Asked)",
-			"c.note(r.End, r.Asked)\nfor _, b := range list {\nif b.ProducerID() >= 0 && !b.Transactional() {\n"+
+		Edits: append(when(inPlan+"copy.go", `compared.Difference != ""`, "false"), stmt(inPlan+"copy.go", "c.hear(r.Asked)",
+			"c.hear(r.Asked)\nfor _, b := range list {\nif b.ProducerID() >= 0 && !b.Transactional() {\n"+
 				"b.SetProducer(b.ProducerID()+1<<30, 0, b.BaseSequence())\nb.RenewCRC()\n}\n}")...),
 		Proves:  []string{"switch-doubles"},
 		Because: "a batch that is sent again after a switch is stored twice",

@@ -21,10 +21,11 @@ import (
 //
 // Both have the faults of processes, sessions and networks, and lose their power if they have flush.messages=1. The link
 // between them is cut. The source loses the tail of a log, deletes records, compacts, and has a topic that is created
-// again. The operator's commands time out, are killed at any moment, and are repeated or cancelled.
+// again. It throttles the standby, and hides topics and their settings from it.
+// The operator's commands time out, are killed at any moment, and are repeated or cancelled.
 //
 // The source is understudy, or is made to look foreign (standby_source.go). The clients are producers, with and without
-// transactions (standby_clients.go). Groups, settings, ACLs, quotas, the allocation of producer ids, sources without topic
+// transactions (standby_clients.go). Groups, the copying of settings, ACLs and quotas, the allocation of producer ids, sources without topic
 // ids, and the way back are not simulated. The logs have gaps, so standby_check.go replaces the other worlds' checks of logs.
 var Standby = engine.World{
 	Name: "standby",
@@ -44,6 +45,7 @@ type sites struct {
 	loops           *engine.Coroutines
 	copyTruth
 	operator
+	withheld
 	busy int // clients that have not finished
 }
 
@@ -91,6 +93,13 @@ var siteFaults = engine.Faults[*sites]{
 			s.changeTopic(a.Rand())
 		}
 	}},
+	{Kind: "throttle", Every: 5 * time.Second, Longest: 4 * time.Second, Do: func(s *sites, a engine.Action) { s.throttledUntil = s.Now() + a.For }},
+	{Kind: "hide", Every: 8 * time.Second, Longest: 4 * time.Second, Do: func(s *sites, a engine.Action) {
+		if s.mayChangeSource() && !s.hides(s.hidden) {
+			s.hidden, s.hiddenUntil, s.probed = []string{topic, disposableAt(0).Topic}[a.Who%2], s.Now()+a.For, false
+		}
+	}},
+	{Kind: "undescribed", Every: 8 * time.Second, Longest: 4 * time.Second, Do: func(s *sites, a engine.Action) { s.undescribedUntil = s.Now() + a.For }},
 	// The operator's command Other. With Flag it is killed after For, and otherwise that is its timeout.
 	{Kind: "command", Do: func(s *sites, a engine.Action) { s.command(a) }},
 }

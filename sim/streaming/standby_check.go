@@ -401,7 +401,7 @@ func (s *sites) checkStatus(status *plan.Status) {
 	for _, p := range s.source.check.parts {
 		timeMs := status.CompleteMs
 		if at := slices.IndexFunc(status.Topics, func(t plan.TopicStatus) bool { return t.Name == p.tp.Topic }); at >= 0 {
-			timeMs = status.Topics[at].CompleteMs
+			timeMs = max(timeMs, status.Topics[at].CompleteMs)
 		}
 		if p.deleting || p.tp.Topic == cluster.RemoteMetadataTopic {
 			continue

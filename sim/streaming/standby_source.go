@@ -3,7 +3,9 @@ package streaming
 import (
 	"context"
 	"net"
+	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,6 +25,37 @@ const (
 	oldSource                       // ... and it shows no leader epochs, and is fetched by the names of topics
 	sourceKinds
 )
+
+// withheld is what the source keeps from the standby.
+type withheld struct {
+	throttledUntil   time.Duration // fetches get no partitions, as from Apache's brokers above a quota
+	undescribedUntil time.Duration // the login lacks DescribeConfigs
+	// hidden is a topic with a Deny. That lasts until hiddenUntil, and until the standby has asked: no reader can notice an
+	// ACL that comes and goes between two of its questions.
+	hidden      string
+	hiddenUntil time.Duration
+	probed      bool
+}
+
+func (s *sites) hides(name string) bool {
+	return name != "" && name == s.hidden && (s.Now() < s.hiddenUntil || !s.probed)
+}
+
+// hide applies the Deny to a response.
+func (s *sites) hide(request kmsg.Request, response kmsg.Response) {
+	denied := kerr.TopicAuthorizationFailed.Code
+	switch response := response.(type) {
+	case *kmsg.MetadataResponse:
+		response.Topics = slices.DeleteFunc(response.Topics, func(t kmsg.MetadataResponseTopic) bool { return s.hides(*t.Topic) })
+	case *kmsg.ListOffsetsResponse:
+		for _, t := range response.Topics {
+			if s.hides(t.Topic) {
+				t.Partitions[0].ErrorCode = denied
+				s.probed = s.probed || request.(*kmsg.ListOffsetsRequest).ReplicaID == int32(cluster.ConsumerReplica)
+			}
+		}
+	}
+}
 
 // wayToSource is a broker's source.Network.
 type wayToSource struct {
@@ -61,7 +94,11 @@ func (c sourceConnection) Start(request kmsg.Request, done func(kmsg.Response, e
 	case *kmsg.DescribeConfigsRequest:
 		done(c.describeConfigs(asked), nil)
 	case *kmsg.DescribeACLsRequest:
-		done(&kmsg.DescribeACLsResponse{ErrorCode: kerr.SecurityDisabled.Code}, nil)
+		response := &kmsg.DescribeACLsResponse{}
+		if asked.ResourceType == kmsg.ACLResourceTypeTopic && c.s.hides(c.s.hidden) {
+			response.Resources = []kmsg.DescribeACLsResponseResource{{ResourceName: c.s.hidden, ACLs: make([]kmsg.DescribeACLsResponseResourceACL, 1)}}
+		}
+		done(response, nil)
 	case *kmsg.ListGroupsRequest:
 		done(&kmsg.ListGroupsResponse{}, nil)
 	case *kmsg.DescribeClientQuotasRequest, *kmsg.DescribeUserSCRAMCredentialsRequest, *kmsg.DescribeDelegationTokenRequest:
@@ -74,6 +111,10 @@ func (c sourceConnection) Start(request kmsg.Request, done func(kmsg.Response, e
 		}
 	case *kmsg.FetchRequest:
 		fetch := *asked
+		if c.s.Now() < c.s.throttledUntil {
+			c.throttle(done)
+			return
+		}
 		if fetch.MaxBytes = min(fetch.MaxBytes, 1500); c.s.kind == oldSource { // so that a backlog takes several
 			fetch.Version, fetch.ReplicaState = 7, kmsg.NewFetchRequestReplicaState()
 		}
@@ -85,8 +126,19 @@ func (c sourceConnection) Start(request kmsg.Request, done func(kmsg.Response, e
 	}
 }
 
+// throttle answers after a round trip. It ends the fetch session, which has missed this request.
+func (c sourceConnection) throttle(done func(kmsg.Response, error)) {
+	const pause = 100 * time.Millisecond
+	c.from.stepAt(c.from.clock().Add(pause), func() {
+		c.connection.Start(kmsg.NewPtrApiVersionsRequest(), func(_ kmsg.Response, err error) {
+			done(&kmsg.FetchResponse{ThrottleMillis: int32(pause.Milliseconds())}, err)
+		})
+	})
+}
+
 func (c sourceConnection) read(request kmsg.Request, done func(kmsg.Response, error)) {
 	c.connection.Start(request, func(response kmsg.Response, err error) {
+		c.s.hide(request, response)
 		if c.s.kind == oldSource {
 			hideEpochs(response)
 		}
@@ -124,6 +176,9 @@ func (c sourceConnection) describeConfigs(request *kmsg.DescribeConfigsRequest) 
 				{Name: "cleanup.policy", Value: new("compact")},
 				{Name: "delete.retention.ms", Value: new(strconv.FormatInt(config.Compaction.DeleteRetentionMs, 10))},
 			}
+		}
+		if c.s.Now() < c.s.undescribedUntil && asked.ResourceType == kmsg.ConfigResourceTypeTopic {
+			answer.ErrorCode = kerr.TopicAuthorizationFailed.Code
 		}
 		response.Resources = append(response.Resources, answer)
 	}

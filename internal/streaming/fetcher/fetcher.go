@@ -73,7 +73,7 @@ type fetcher struct {
 	urgent    bool          // a partition is ready that the request in flight does not name
 	// endpoint is the leader's address from the last order that had one.
 	endpoint cluster.Endpoint
-	answered time.Time // see Set.AnsweredAt
+	answers  Answers
 
 	// Used by the loop alone, or in its place under exchange.mu.
 
@@ -87,7 +87,8 @@ type fetcher struct {
 	grace        time.Duration // of the request in flight: see preemptGrace
 	retry        background.Retry
 	stall        stall
-	breaks       int // see Fetched
+	breaks       int   // see Fetched
+	forgone      int32 // of TotalMaxBytes, because of a quota
 }
 
 type partitionID struct {

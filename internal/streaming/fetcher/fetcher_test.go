@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
@@ -127,5 +128,25 @@ func TestFetcherNumber(t *testing.T) {
 		if got := fetcherNumber(cluster.TopicPartition{Topic: "t", Partition: partition}, 4); got != want {
 			t.Errorf("partition %d: %d, want %d", partition, got, want)
 		}
+	}
+}
+
+func TestAThrottledFetchIsNotServedAndTheNextIsSmaller(t *testing.T) {
+	f := &fetcher{Config: &Config{Runner: testConfig.Runner, TotalMaxBytes: 16 << 20}}
+	answer := func(throttleMs int32) (nextBytes int32) {
+		left, err := f.take(&kmsg.FetchResponse{ThrottleMillis: throttleMs})
+		must.NoError(t, err)
+		f.finish(t.Context(), left)
+		return f.buildLocked().MaxBytes
+	}
+	f.buildLocked()
+	if size := answer(6000); size != 5<<20 || !f.answers.Served.IsZero() || f.answers.Throttled.IsZero() {
+		t.Errorf("it asks for %d bytes after %+v", size, f.answers)
+	}
+	for range 10 {
+		answer(0)
+	}
+	if size := answer(0); size != 16<<20 || f.answers.Served.IsZero() {
+		t.Errorf("without a quota, it asks for %d bytes after %+v", size, f.answers)
 	}
 }

@@ -37,7 +37,7 @@ func (f *fetcher) buildLocked() *kmsg.FetchRequest {
 	}
 	request.MaxWaitMillis = int32(f.chooseWaitLocked().Milliseconds())
 	request.MinBytes = f.MinBytes
-	request.MaxBytes = f.TotalMaxBytes
+	request.MaxBytes = f.TotalMaxBytes - f.forgone
 	request.SessionID, request.SessionEpoch = f.sessionID, f.sessionEpoch
 	if f.Sessionless {
 		request.SessionEpoch = -1

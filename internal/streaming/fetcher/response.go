@@ -37,6 +37,11 @@ func (f *fetcher) take(response *kmsg.FetchResponse) (r rest, err error) {
 	default:
 		f.sessionID, f.sessionEpoch = response.SessionID, f.sessionEpoch+1
 	}
+	if response.ThrottleMillis > 0 && len(response.Topics) == 0 {
+		f.noteThrottled(response.ThrottleMillis)
+		return r, nil
+	}
+	f.forgone -= min(f.forgone, (f.TotalMaxBytes-f.forgone)/8)
 	for i := range response.Topics {
 		topic := &response.Topics[i]
 		for p := range topic.Partitions {
@@ -67,14 +72,27 @@ func (f *fetcher) finish(ctx context.Context, r rest) {
 		next, err := state.Sink.OutOfRange(ctx, state.next, leader)
 		f.continueFrom(state, next, 0, err)
 	}
-	f.noteAnswered()
+	if len(r.outOfRange) > 0 {
+		f.noteAnswered()
+	}
 	PauseForDisk(ctx, f.Runner, r.pause)
 }
 
 func (f *fetcher) noteAnswered() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.answered = f.asked
+	f.answers.Served = f.asked
+}
+
+// noteThrottled makes the next fetches smaller. Kafka 2.0 to 2.4 never serves one that exceeds the quota of its whole window
+// (KAFKA-9677). The pause is the time for the excess, so the result is about half of what fits.
+func (f *fetcher) noteThrottled(pauseMs int32) {
+	const windowMs, leastBytes = 10_000, 4 << 10
+	size := int64(f.TotalMaxBytes-f.forgone) * (windowMs / 2) / (windowMs + int64(pauseMs))
+	f.forgone = max(f.TotalMaxBytes-int32(max(size, leastBytes)), 0)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.answers.Throttled = f.asked
 }
 
 // ask uses the fetcher's connection between two fetches.

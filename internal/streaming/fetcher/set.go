@@ -91,15 +91,20 @@ func (h *Handle) stopLocked() {
 	}
 }
 
-// AnsweredAt returns when the last fetch was sent whose response the sinks of a handle's fetcher have got. A sink that
-// has had no error since its last answer knows all that its leader had at that time.
-func (s *Set) AnsweredAt(h *Handle) (at time.Time) {
+// Answers has the times at which a fetcher has sent its last fetches of two kinds.
+type Answers struct {
+	Served    time.Time // the sinks have got the response, with any errors
+	Throttled time.Time // the leader has withheld the response, because of a quota
+}
+
+// Answers returns those of a handle's fetcher.
+func (s *Set) Answers(h *Handle) (at Answers) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f := h.fetcher; f != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		at = f.answered
+		at = f.answers
 	}
 	return at
 }

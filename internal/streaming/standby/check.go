@@ -15,8 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/process/config"
-	"understudy/internal/streaming/access"
-	"understudy/internal/streaming/acl"
 	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/quota"
@@ -127,60 +125,17 @@ func (r *review) checkRoles(context.Context) {
 	}
 }
 
-// hiddenTopic is no topic's name. A login that may read it may read all that have no ACL of their own.
-const hiddenTopic = "understudy.standby.any.topic"
-
-// checkRights proves that no topic is hidden: Metadata leaves out those that a login may not know.
-func (r *review) checkRights(ctx context.Context) {
-	names := append(r.view.Names(), cluster.OffsetsTopic, cluster.TransactionsTopic, hiddenTopic)
-	bindings, secured, err := r.source.ACLs(ctx, r.view)
-	r.need(err, "Describe", "ACLs")
-	for _, b := range bindings {
-		if b.Kind == access.TopicKind && b.Name != acl.Wildcard {
-			names = append(names, b.Name)
-		}
-	}
-	slices.Sort(names)
-	denied, err := r.source.Unreadable(ctx, r.view, slices.Compact(names))
-	switch {
-	case err != nil:
-		r.refuse("It is not known which topics the source's login may read: %v.", err)
-	case slices.Contains(denied, hiddenTopic):
-		r.refuse(`The source's login needs Read on the topic "*". Otherwise the standby would not learn of some topics.`)
-	case len(denied) > 0:
-		r.refuse("The source's login needs Read on the topics %s.", some(denied))
-	}
-	switch keys := r.Config.Config; {
-	case secured && !keys.ACLs:
-		r.hinder("The source has ACLs, and the standby no authorizer: everyone could do everything. Set authorizer.class.name.")
-	case secured && keys.AllowWithoutACL && len(keys.SuperUsers) == 0:
-		r.warn("The source's ACLs will also apply to the standby's brokers and operators. Name them in super.users.")
-	}
-	if _, err := r.source.Quotas(ctx, r.view); errors.Is(err, wire.ErrNotServed) {
-		r.warn("Kafka before 2.6 does not show its quotas. Set them on the standby with kafka-configs.")
-	} else {
-		r.need(err, "DescribeConfigs", "quotas")
-	}
-}
-
-func (r *review) need(err error, operation, what string) {
-	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		r.refuse("The source's login needs %s on the cluster, for the %s.", operation, what)
-	} else if err != nil {
-		r.refuse("The source does not show its %s: %v.", what, err)
-	}
-}
-
 // shortRetention is a delete.retention.ms that an ordinary outage exceeds.
 const shortRetention = time.Hour
 
 func (r *review) checkSettings(ctx context.Context) {
-	all, denied, err := r.source.Settings(ctx, r.view, r.view.Names())
+	all, denied, err := r.source.Settings(ctx, r.view, append(r.view.Names(), anyName))
 	if err != nil {
 		r.refuse("The source does not show the settings of its topics: %v.", err)
 	} else if len(denied) > 0 {
-		r.refuse("The source's login needs DescribeConfigs on the topics %s.", some(denied))
+		r.refuse("%s", needs("DescribeConfigs", "topic", denied))
 	}
+	delete(all, anyName)
 	var unknown, tiered, short, otherID []string
 	image, defaults := r.Metadata.Image(), config.Effective(r.Dynamic.Layers(), nil)
 	for _, name := range slices.Sorted(maps.Keys(all)) {

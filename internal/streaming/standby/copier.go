@@ -104,9 +104,9 @@ func (c *copier) step(ctx context.Context) {
 	}
 }
 
-// measure serves plan.Copy.Unmeasured, with one request for each broker of the source.
+// measure asks where the logs end, with one request for each broker of the source.
 func (c *copier) measure(ctx context.Context) {
-	for c.runner.Wait(ctx, c.runner.Now().Add(copierPeriod), c.unmeasured.Ready()) {
+	for c.runner.Wait(ctx, c.runner.Now().Add(fetchWait), c.unmeasured.Ready()) {
 		c.mu.Lock()
 		led := c.replicas
 		c.mu.Unlock()
@@ -116,18 +116,18 @@ func (c *copier) measure(ctx context.Context) {
 				if r.sink == nil || r.failure != "" {
 					return
 				}
-				if ticket, needed := r.copy.Unmeasured(); needed {
-					leaders[r.tp], tickets[r] = r.sink.from, ticket
-				}
+				leaders[r.tp] = r.sink.from
+				tickets[r], _ = r.copy.Ticket()
 			})
 		}
 		if len(leaders) == 0 {
 			continue
 		}
+		asked := c.runner.Now()
 		ends := c.source.Ends(ctx, leaders)
 		for r, ticket := range tickets { // any order: each is independent
 			if end, known := ends[r.tp]; known {
-				r.update(func() { r.copy.Measured(ticket, end, r.snapshot()) })
+				r.update(func() { r.copy.Measured(ticket, end, asked, r.snapshot()) })
 			}
 		}
 		background.Sleep(ctx, c.runner, restMin/4)

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -26,10 +27,11 @@ type manager struct {
 	settingsAt time.Time
 	noteEvery  map[string]time.Duration // for compacted topics
 	attempt    attempt
-	allClosed  bool // see stillOpen
+	seesSince  time.Time // since then, checkSight has found nothing hidden; zero: it has
+	allClosed  bool      // see stillOpen
 
 	mu       sync.Mutex
-	listed   *source.View // whose topics were mirrored last
+	listed   *source.View // the last one that has hidden no topic; each of its topics has a note
 	notes    map[string]*plan.Note
 	complete map[string]int64 // the latest plan.TopicStatus.CompleteMs
 	problems [areas][]string
@@ -104,7 +106,14 @@ func (m *manager) mirror(ctx context.Context, state *stored, view *source.View, 
 		next.Floor = floor
 		_ = m.replace(ctx, state, next) // the next round tries again
 	}
-	m.setProblems(ofTopics, m.mirrorTopics(ctx, &state.State, view))
+	problems := m.mirrorTopics(ctx, &state.State, view)
+	whole, unseen := m.checkSight(ctx, view)
+	m.setProblems(ofTopics, append(unseen, problems...))
+	m.locked(func() {
+		if whole && !slices.ContainsFunc(view.Names(), func(name string) bool { return m.notes[name] == nil }) {
+			m.listed = view
+		}
+	})
 	if began := m.runner.Now(); all {
 		m.setProblems(ofSettings, m.mirrorSettings(ctx, view))
 		m.setProblems(ofRights, append(m.mirrorRights(ctx, view), m.checkFence(ctx, view)...))
@@ -235,8 +244,8 @@ func (s *Standby) leaders() (ids []cluster.BrokerID) {
 	return ids
 }
 
-// survey asks the leaders, which first learn of the state. With a view, it adds the partitions that only the source has.
-func (m *manager) survey(ctx context.Context, state *stored, view *source.View) *plan.Survey {
+// survey asks the leaders, which first learn of the state. It adds the partitions that only the source has, by their numbers.
+func (m *manager) survey(ctx context.Context, state *stored, theirs map[string]int) *plan.Survey {
 	brokers := m.leaders()
 	answers, _ := m.askAll(ctx, brokers, reportTimeout, &plan.Order{Action: plan.Describe, Version: state.version})
 	image, survey := m.Metadata.Image(), &plan.Survey{}
@@ -259,10 +268,8 @@ func (m *manager) survey(ctx context.Context, state *stored, view *source.View) 
 			sizes[topic.Name] = len(topic.Partitions)
 		}
 	}
-	if view != nil {
-		for name, topic := range view.Topics {
-			sizes[name] = max(sizes[name], len(topic.Partitions))
-		}
+	for name, size := range theirs {
+		sizes[name] = max(sizes[name], size)
 	}
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
 		for number := range int32(sizes[name]) {
@@ -279,22 +286,26 @@ func (m *manager) status(ctx context.Context) (*plan.Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	var view *source.View
+	var listed *source.View
 	var listedMs int64
-	if m.locked(func() { view = m.listed }); view == nil {
-		view = m.source.View()
-	}
-	if view != nil {
-		listedMs = view.Asked.UnixMilli()
+	m.locked(func() { listed = m.listed })
+	latest := m.source.View()
+	theirs := cmp.Or(listed, latest, &source.View{}).Sizes()
+	if listed != nil {
+		listedMs = listed.Asked.UnixMilli()
+	} else {
+		for name := range notes {
+			theirs[name] = max(theirs[name], 1)
+		}
 	}
 	atMs := m.runner.Now().UnixMilli()
-	survey := m.survey(ctx, m.state.Load(), view)
+	survey := m.survey(ctx, m.state.Load(), theirs)
 	image := m.Metadata.Image()
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	status := plan.Summarise(survey, func(topic string) plan.Known {
-		known := plan.Known{CompleteMs: m.complete[topic], Gone: view != nil && view.Topics[topic] == nil}
+		known := plan.Known{CompleteMs: m.complete[topic], Gone: listed != nil && listed.Topics[topic] == nil && latest.Topics[topic] == nil}
 		here := image.Topic(topic) != nil
 		if !here { // it may have been deleted for a new copy
 			known.CompleteMs = 0
@@ -310,6 +321,7 @@ func (m *manager) status(ctx context.Context) (*plan.Status, error) {
 	}
 	if failure := m.failure.Load(); failure != nil {
 		status.Problems = append(status.Problems, fmt.Sprintf("The source does not answer: %v.", *failure))
+		status.Problems = append(status.Problems, m.problems[ofTopics]...) // they explain an early time
 	} else {
 		status.Problems = append(status.Problems, slices.Concat(m.problems[:]...)...)
 	}

@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/acl"
@@ -92,7 +93,7 @@ func (s *Standby) ourRights(ctx context.Context) (rights, error) {
 // mirrorRights adds the source's ACLs and quotas, and removes those that the source has removed. It changes nothing unless
 // it has read all of them.
 func (m *manager) mirrorRights(ctx context.Context, view *source.View) (problems []string) {
-	bindings, _, err := m.source.ACLs(ctx, view)
+	bindings, _, err := m.source.ACLs(ctx, view, kmsg.ACLResourceTypeAny)
 	quotas, unread := m.source.Quotas(ctx, view)
 	switch {
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):

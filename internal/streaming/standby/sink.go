@@ -104,12 +104,13 @@ func (r *replica) cancel() {
 
 func (r *replica) report(epoch cluster.LeaderEpoch) plan.Partition {
 	p := plan.Partition{Topic: r.tp.Topic, Number: r.tp.Partition, Epoch: epoch, SourceEnd: cluster.NoOffset, LagMs: -1}
-	answered := r.fetchers.AnsweredAt(&r.handle)
+	answers := r.fetchers.Answers(&r.handle)
+	p.Throttled = r.runner.Now().Sub(answers.Throttled) < time.Minute
 	r.update(func() {
 		p.Committed, p.End = r.log.HighWatermark(), r.log.EndOffset()
 		p.Busy, p.Failure, p.Sealed = r.busy, r.failure, r.sealedIn == epoch
 		if r.copy != nil {
-			r.copy.Report(&p, answered, r.runner.Now())
+			r.copy.Report(&p, answers.Served, r.runner.Now())
 		}
 	})
 	return p
@@ -260,7 +261,7 @@ func (s *sink) decide(compares bool, err *error, step func()) {
 		if s.refused || s.copy.Stop != was {
 			s.wake.Wake()
 		}
-		if _, needed := s.copy.Unmeasured(); needed && *err == nil {
+		if _, urgent := s.copy.Ticket(); urgent && *err == nil {
 			s.unmeasured.Wake()
 		}
 	})

@@ -32,7 +32,7 @@ const (
 type attempt struct {
 	number   int64
 	fenced   []cluster.BrokerID // those of the source that have fenced themselves
-	mirrored bool
+	mirrored map[string]int     // the source's topics when its settings and rights were read
 	ends     plan.Ends
 	endsAt   time.Time // when they were first read
 }
@@ -152,12 +152,16 @@ func (m *manager) stepSwitch(ctx context.Context, state *stored, order *plan.Ord
 		a.ends, a.endsAt = ends, m.runner.Now()
 	}
 	m.copier.wake.Wake()
-	if problems := m.mirror(ctx, state, view, !a.mirrored); len(problems) > 0 {
-		a.mirrored = false
+	if !maps.Equal(a.mirrored, view.Sizes()) || a.mirrored == nil {
+		if problems := m.mirror(ctx, state, view, true); len(problems) > 0 {
+			return waiting(problems[0])
+		}
+		a.mirrored = view.Sizes()
+	} else if problems := m.mirrorTopics(ctx, &state.State, view); len(problems) > 0 {
 		return waiting(problems[0])
 	}
-	a.mirrored = true
-	survey := m.survey(ctx, state, view)
+	survey := m.survey(ctx, state, view.Sizes())
+	survey.Highest = max(survey.Highest, state.FloorAbove(view.Highest))
 	next, why := state.StepSwitch(survey, ends, same && (state.SelfFence || began.Sub(a.endsAt) >= quietTime))
 	if why != "" && !same && !state.SelfFence {
 		why += "; the source may still be written to"

@@ -49,9 +49,8 @@ func (m *manager) mirrorTopics(ctx context.Context, state *plan.State, view *sou
 		return adopted(state, ours.ID, theirs.ID, len(ours.Partitions))
 	})
 	if len(missing) > 0 {
-		problems = append(problems, m.create(ctx, state, view, missing)...)
+		problems = append(problems, m.create(ctx, state, view, notes, missing)...)
 	}
-	m.locked(func() { m.listed = view })
 	return problems
 }
 
@@ -67,8 +66,12 @@ func adopted(state *plan.State, ours, theirs cluster.TopicID, partitions int) *p
 	return note
 }
 
-func (m *manager) create(ctx context.Context, state *plan.State, view *source.View, names []string) (problems []string) {
+func (m *manager) create(ctx context.Context, state *plan.State, view *source.View, notes map[string]*plan.Note, names []string) (problems []string) {
+	var unnoted []string // of those that fail: the next controller must know that they are missing
 	fail := func(name string, err error) {
+		if notes[name] == nil {
+			unnoted = append(unnoted, name)
+		}
 		problems = append(problems, fmt.Sprintf("Topic %s cannot be created: %v.", name, err))
 	}
 	if open := m.stillOpen(ctx, state); open != cluster.NoBroker {
@@ -105,6 +108,7 @@ func (m *manager) create(ctx context.Context, state *plan.State, view *source.Vi
 			delete(m.complete, topic.Name)
 		}
 	})
+	names = append(names, unnoted...)
 	noted := m.changeNotes(ctx, names, func(i int, _ *plan.Note) *plan.Note {
 		note := &plan.Note{SinceMs: state.SinceMs, SourceID: view.Topics[names[i]].ID, BeganMs: m.runner.Now().UnixMilli()}
 		if before != nil && before.Topics[names[i]] == nil { // it had no records then
@@ -233,7 +237,7 @@ func (m *manager) mirrorSettings(ctx context.Context, view *source.View) (proble
 		return []string{fmt.Sprintf("The settings of topics cannot be compared: %v.", err)}
 	}
 	if len(denied) > 0 {
-		problems = append(problems, fmt.Sprintf("The source's login needs DescribeConfigs on the topics %s.", some(denied)))
+		problems = append(problems, needs("DescribeConfigs", "topic", denied))
 	}
 	defaults := config.Effective(m.Dynamic.Layers(), nil)
 	m.noteEvery = map[string]time.Duration{}

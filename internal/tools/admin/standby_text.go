@@ -34,6 +34,9 @@ func LagText(status *plan.Status) string {
 	if status.CompleteMs > 0 {
 		return fmt.Sprintf("It lags by %s.", SecondsText(status.AtMs-status.CompleteMs))
 	}
+	if len(status.Problems) > 0 {
+		return "Its lag is not known: no copy has been proven complete."
+	}
 	var all plan.TopicStatus
 	for _, t := range status.Topics {
 		all.Offsets, all.Behind, all.Unmeasured = all.Offsets+t.Offsets, all.Behind+t.Behind, all.Unmeasured+t.Unmeasured

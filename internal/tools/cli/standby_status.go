@@ -75,6 +75,7 @@ func remarksOn(t *plan.TopicStatus) (remarks []string) {
 	}
 	add(t.Gone, "gone at the source")
 	add(t.CompleteMs == 0 && !t.Gone, "first copy: %s", admin.ProgressText(t))
+	add(t.Throttled, "slowed by the source's quota for the client %s", plan.ClientID)
 	add(len(t.Stopped) > 0, "%d stopped", len(t.Stopped))
 	if len(t.Failing) > 0 {
 		add(true, "%d failing, such as %s", len(t.Failing), t.Failing[0])
@@ -193,7 +194,7 @@ func (s *standby) verifyPartition(ctx context.Context, tp cluster.TopicPartition
 // showLoss says what a failover gives up, or has given up.
 func (s *standby) showLoss(loss *plan.Loss) {
 	if loss.CompleteMs == 0 {
-		s.say("The first copy was not complete: records of any age may be missing.")
+		s.say("No copy of all topics was proven complete: records of any age may be missing.")
 	} else {
 		s.say("All records from before %s are here. Later ones may be missing.", admin.TimeText(time.UnixMilli(loss.CompleteMs)))
 	}

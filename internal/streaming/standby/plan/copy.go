@@ -30,6 +30,10 @@ type Copy struct {
 	safeSince time.Time
 	progress
 
+	shownStart, sourceEnd cluster.Offset // of the last answer
+	sourceStart           cluster.Offset // of the last answer that was known to continue this log
+
+	measured      bool // since it has joined
 	interruptions int
 }
 
@@ -37,7 +41,7 @@ type Copy struct {
 func NewCopy(note *Note, partition int32) *Copy {
 	return &Copy{
 		Stop: note.Stops[partition], Skipped: note.Skipped[partition], safeSince: time.UnixMilli(max(note.BeganMs, note.CompleteMs)),
-		nextEpoch: math.MinInt32, progress: progress{sourceEnd: cluster.NoOffset, measured: cluster.NoOffset},
+		nextEpoch: math.MinInt32, sourceEnd: cluster.NoOffset,
 	}
 }
 
@@ -61,25 +65,28 @@ type Response struct {
 
 // Interrupt is called after an error, and when the source has another leader.
 func (c *Copy) Interrupt() {
-	c.joined, c.measured = false, cluster.NoOffset
+	c.joined, c.measured = false, false
+	c.doubt()
 	c.interruptions++
 }
 
-// Unmeasured reports whether the copy needs to know where the log of the source's leader ends. A fetch shows only the high
-// watermark, and that of a new leader can be below records which its predecessor has committed.
-func (c *Copy) Unmeasured() (ticket int, needed bool) {
-	return c.interruptions, c.measured == cluster.NoOffset
-}
+// Ticket returns the first argument of Measured, and whether the copy should not wait for the regular measurement.
+func (c *Copy) Ticket() (ticket int, urgent bool) { return c.interruptions, c.joined && !c.measured }
 
-// Measured takes an end that was read after Unmeasured has returned the ticket.
-func (c *Copy) Measured(ticket int, end cluster.Offset, log *Log) {
+// Measured takes the log end of the source's leader, which was asked for after Ticket. A fetch is no substitute: it shows only
+// the high watermark, and that of a new leader can be below records which its predecessor has committed.
+func (c *Copy) Measured(ticket int, end cluster.Offset, asked time.Time, log *Log) {
 	if ticket != c.interruptions {
 		return
 	}
-	if !c.joined && end < log.End { // no fetch fails if only one offset is missing
+	c.sourceEnd = end
+	if c.joined {
+		c.measured = true
+		c.note(end, asked)
+		c.reach(log.Committed)
+	} else if end < log.End { // no fetch fails if only one offset is missing
 		c.endsEarlier(end, log)
 	}
-	c.measured = end
 }
 
 func (c *Copy) endsEarlier(end cluster.Offset, log *Log) {
@@ -100,7 +107,7 @@ func (c *Copy) Take(r *Response, log *Log) ([]byte, error) {
 		c.Interrupt()
 		c.breaks, c.end = r.Breaks, log.End
 	}
-	c.sourceStart, c.sourceEnd = r.Start, r.End
+	c.shownStart, c.sourceEnd = r.Start, r.End
 	if r.From != c.From(log) {
 		return nil, nil
 	}
@@ -123,18 +130,19 @@ func (c *Copy) Take(r *Response, log *Log) ([]byte, error) {
 	for len(list) > 0 && list[0].LastOffset() < log.End {
 		c.sourceEpoch, batches, list = list[0].LeaderEpoch(), batches[len(list[0]):], list[1:]
 	}
-	if converted && log.End > log.LocalStart {
+	if converted && len(list) > 0 && log.End > log.LocalStart {
 		if batches, err = messageset.TrimFirst(batches, log.End, inflatedMax); err != nil {
 			return nil, err
 		}
 		list = split(batches)
 	}
+	c.hear(r.Asked)
 	if c.mayMissDeletions(r, log, list) {
 		c.stop(Stop{Final: true, Cause: "it was behind for longer than delete.retention.ms, and the source has compacted records " +
 			"that were not copied: deleted keys or aborted records could return"})
 		return nil, nil
 	}
-	c.note(r.End, r.Asked)
+	c.sourceStart = r.Start
 	if len(list) > 0 {
 		c.end, c.sourceEpoch = list[len(list)-1].NextOffset(), list[len(list)-1].LeaderEpoch()
 	}
@@ -179,7 +187,9 @@ func (c *Copy) assume() {
 }
 
 func (c *Copy) stop(why Stop) {
-	if c.Interrupt(); !c.Stop.Final {
+	c.Interrupt()
+	c.sourceStart = 0
+	if !c.Stop.Final {
 		c.Stop = why
 	}
 }
@@ -191,7 +201,7 @@ func (c *Copy) mayMissDeletions(r *Response, log *Log, list []record.Batch) bool
 		c.safeSince = r.Asked
 	}
 	c.reach(log.Committed)
-	if !log.Compacts || log.End == log.LocalStart || min(r.Now.Sub(c.safeSince), r.Now.Sub(c.complete)) < log.DeleteRetention {
+	if !log.Compacts || log.End == log.LocalStart || min(r.Now.Sub(c.safeSince), r.Now.Sub(c.complete())) < log.DeleteRetention {
 		return false
 	}
 	next := log.End
@@ -226,64 +236,24 @@ func (c *Copy) OutOfRange(from, start, end cluster.Offset, log *Log) cluster.Off
 
 // SkippedTo is called when a log has begun again. That loses nothing if its first copy has only just begun.
 func (c *Copy) SkippedTo(from, to cluster.Offset) (lost bool) {
-	if lost = from > 0 || !c.complete.IsZero(); lost {
+	if lost = from > 0 || !c.complete().IsZero(); lost {
 		c.Skipped += int64(to - from)
 	}
 	return lost
 }
 
-// Start returns the log start that the copy should have. It is 0 while the source's history may be another.
-func (c *Copy) Start(committed cluster.Offset) cluster.Offset {
-	if !c.joined {
-		return 0
-	}
-	return min(c.sourceStart, committed)
-}
+// Start returns the log start that the copy should have. It also holds while appends fail: nothing else makes room on a full disk.
+func (c *Copy) Start(committed cluster.Offset) cluster.Offset { return min(c.sourceStart, committed) }
 
-// Report fills in what the copy knows. answered is when the source's leader was last asked with success.
-func (c *Copy) Report(p *Partition, answered, now time.Time) {
-	if c.joined { // otherwise the offsets may be those of a failover's gap
+// Report fills in what the copy knows. served is when the last fetch was sent that the source's leader has served.
+func (c *Copy) Report(p *Partition, served, now time.Time) {
+	if c.joined { // otherwise the last offsets may be those of a failover's markers
 		c.reach(p.Committed)
+		c.hear(served)
 	}
-	hasAll := c.measured != cluster.NoOffset && max(c.sourceEnd, c.measured) <= p.Committed
-	if c.joined && c.end == p.End && hasAll && answered.After(c.complete) {
-		c.complete = answered
-	}
-	p.SourceStart, p.SourceEnd, p.Joined, p.Uncompared = c.sourceStart, c.sourceEnd, c.joined, c.uncompared
+	p.SourceStart, p.SourceEnd, p.Joined, p.Uncompared = c.shownStart, c.sourceEnd, c.joined, c.uncompared
 	p.Stop, p.Skipped = c.Stop.Cause, c.Skipped
-	if !c.complete.IsZero() {
-		p.LagMs = max(now.Sub(c.complete).Milliseconds(), 0)
-	}
-}
-
-// progress turns offsets into time: the log is complete as of a fetch when it has committed what the source had then.
-type progress struct {
-	sourceStart, sourceEnd cluster.Offset
-	measured               cluster.Offset // since the last interruption; see Copy.Unmeasured
-	marks                  []mark         // that are not reached yet, oldest first
-	complete               time.Time      // zero: not known
-}
-
-type mark struct {
-	end cluster.Offset
-	at  time.Time
-}
-
-// note spaces the marks by a share of the lag, so that a long one needs few.
-func (p *progress) note(end cluster.Offset, at time.Time) {
-	const share = 16
-	if p.measured == cluster.NoOffset {
-		return
-	}
-	if n := len(p.marks); n == 0 || at.Sub(p.marks[n-1].at) > max(at.Sub(p.marks[0].at)/share, 50*time.Millisecond) {
-		p.marks = append(p.marks, mark{max(end, p.measured), at})
-	}
-}
-
-func (p *progress) reach(committed cluster.Offset) {
-	for ; len(p.marks) > 0 && p.marks[0].end <= committed; p.marks = p.marks[1:] {
-		if p.marks[0].at.After(p.complete) {
-			p.complete = p.marks[0].at
-		}
+	if !c.complete().IsZero() {
+		p.LagMs = max(now.Sub(c.complete()).Milliseconds(), 0)
 	}
 }

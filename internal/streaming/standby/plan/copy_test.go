@@ -2,10 +2,12 @@ package plan
 
 import (
 	"bytes"
-	"slices"
+	"hash/crc32"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
@@ -90,10 +92,13 @@ func (c *copying) follow(letters string) {
 			continue
 		}
 		c.fetch(letters, end)
-		if ticket, needed := c.Unmeasured(); needed {
-			c.Measured(ticket, end, &c.log)
-		}
+		c.measure(end)
 	}
+}
+
+func (c *copying) measure(end cluster.Offset) {
+	ticket, _ := c.Ticket()
+	c.Measured(ticket, end, c.now, &c.log)
 }
 
 func (c *copying) fetch(letters string, highWatermark cluster.Offset) {
@@ -140,34 +145,53 @@ func TestACopyContinuesOnlyItsOwnHistory(t *testing.T) {
 	}
 }
 
-func TestANewLeadersHighWatermarkProvesNothing(t *testing.T) {
-	c := copyOf(t, "abc")
-	before, _ := c.Unmeasured()
-	c.Interrupt()
-	c.Measured(before, 3, &c.log)
-	var lags []int64
-	step := func(highWatermark cluster.Offset) {
+func TestACopyIsCompleteOnlyWithProof(t *testing.T) {
+	for name, test := range map[string]struct {
+		then   func(*copying)
+		proven bool
+	}{
+		"an end that is here":          {func(c *copying) { c.measure(3) }, true},
+		"an end that arrives":          {func(c *copying) { c.measure(5); c.fetch("abcde", 5) }, true},
+		"an end that was truncated":    {func(c *copying) { c.measure(9); c.measure(3) }, true},
+		"fetches without news":         {func(*copying) {}, false},
+		"a high watermark":             {func(c *copying) { c.measure(5); c.fetch("abcde", 3) }, false},
+		"the end of a replaced leader": {func(c *copying) { c.measure(3); c.Interrupt(); c.fetch("abcde", 3) }, false},
+		"a failover's markers":         {func(c *copying) { c.measure(4); c.fetch("abcd", 3); c.Interrupt(); c.log.Committed = 4 }, false},
+		"a late answer": {func(c *copying) {
+			ticket, _ := c.Ticket()
+			c.Interrupt()
+			c.fetch("abcde", 3)
+			c.Measured(ticket, 3, c.now, &c.log)
+		}, false},
+	} {
+		c := copyOf(t, "abc")
 		c.now = c.now.Add(time.Second)
-		c.fetch("abcde", highWatermark)
-		lags = append(lags, c.report().LagMs)
-	}
-	step(3)
-	ticket, _ := c.Unmeasured()
-	c.Measured(ticket, 5, &c.log)
-	step(3)
-	if step(5); !slices.Equal(lags, []int64{1000, 2000, 0}) {
-		t.Errorf("the lags are %v", lags)
+		test.then(c)
+		if got, want := c.report().LagMs, map[bool]int64{false: 1000}[test.proven]; got != want {
+			t.Errorf("after %s, the lag is %d ms, want %d", name, got, want)
+		}
 	}
 }
 
-func TestTheGapOfAFailoverCompletesNothing(t *testing.T) {
+func TestAnIdleLogOfAnOldFormatJoinsAgain(t *testing.T) {
+	message := kmsg.MessageV1{Magic: 1, Timestamp: 5, Value: []byte("a")}
+	data := message.AppendTo(nil)
+	message.MessageSize, message.CRC = int32(len(data)-12), int32(crc32.ChecksumIEEE(data[16:]))
+	c := copyOf(t, "a")
+	c.Interrupt()
+	batches, err := c.Take(&Response{End: 1, Records: message.AppendTo(nil)}, &c.log)
+	if err != nil || len(batches) > 0 || !c.report().Joined {
+		t.Errorf("it takes %x, %v: %+v", batches, err, c.report())
+	}
+}
+
+func TestTheLogStartFollowsWhileAppendsFail(t *testing.T) {
 	c := copyOf(t, "abc")
-	c.now = c.now.Add(time.Second)
-	_, err := c.Take(&Response{From: 3, End: 9, Asked: c.now, Now: c.now}, &c.log)
+	_, err := c.Take(&Response{From: 3, Start: 2, End: 4, Records: logOf("abcd", 3)}, &c.log)
 	must.NoError(t, err)
 	c.Interrupt()
-	if c.log.Committed, c.log.End = gapOffsets, gapOffsets; c.report().LagMs != 1000 {
-		t.Errorf("the lag is %d ms", c.report().LagMs)
+	if start := c.Start(3); start != 2 {
+		t.Errorf("the log is to start at %d", start)
 	}
 }
 

@@ -28,8 +28,9 @@ type TopicStatus struct {
 	Gone       bool     `json:"gone"`        // the source does not list it
 	Stopped    []string `json:"stopped,omitempty"`
 	Failing    []string `json:"failing,omitempty"`
-	Uncompared int      `json:"uncompared"` // partitions that have continued without a common batch
-	Skipped    int64    `json:"skipped"`    // offsets that the source deleted before they were copied
+	Uncompared int      `json:"uncompared"`          // partitions that have continued without a common batch
+	Skipped    int64    `json:"skipped"`             // offsets that the source deleted before they were copied
+	Throttled  bool     `json:"throttled,omitempty"` // it is behind, and a quota of the source slows the copy
 }
 
 // Known is what the controller's broker knows of a topic, apart from the leaders' reports.
@@ -38,7 +39,7 @@ type Known struct {
 	Gone       bool
 }
 
-// Summarise makes a status of reports that were asked for at a time. The source has last listed its topics at listedMs, or
+// Summarise makes a status of reports that were asked for at a time. The source has last listed all its topics at listedMs, or
 // never if that is 0. Later topics and partitions may be missing, so nothing counts as complete at a later time.
 func Summarise(survey *Survey, known func(topic string) Known, atMs, listedMs int64) *Status {
 	status := &Status{AtMs: atMs, CompleteMs: cmp.Or(listedMs, atMs), Topics: []TopicStatus{}, Problems: []string{}}
@@ -77,6 +78,7 @@ func (t *TopicStatus) add(surveyed Surveyed, atMs int64) {
 	} else {
 		t.Offsets += int64(p.SourceEnd - p.SourceStart)
 		t.Behind += p.Behind()
+		t.Throttled = t.Throttled || (p.Throttled && p.Behind() > 0)
 	}
 	switch {
 	case t.Gone:

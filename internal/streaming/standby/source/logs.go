@@ -65,6 +65,32 @@ func (c *Cluster) Partition(view *View, tp cluster.TopicPartition) (peers.Partit
 	return peers.Partition{Ask: ask, TP: tp, Epoch: leader.Epoch, Replica: cluster.DebugReplica}, nil
 }
 
+// Hidden returns those of some topics that Metadata would leave out, whether they exist or not. No quota withholds this answer.
+func (c *Cluster) Hidden(ctx context.Context, view *View, names []string) (denied []string, err error) {
+	request := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: int32(cluster.ConsumerReplica)}
+	for _, name := range names {
+		parts := []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: int32(cluster.NoLeaderEpoch), Timestamp: peers.Earliest}}
+		request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: name, Partitions: parts})
+	}
+	answer, err := c.Ask(ctx, view.Broker, request)
+	if err != nil {
+		return nil, err
+	}
+	answered := answer.(*kmsg.ListOffsetsResponse).Topics
+	if len(answered) != len(names) {
+		return nil, errIncomplete
+	}
+	for _, topic := range answered {
+		if len(topic.Partitions) == 0 || topic.Partitions[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			denied = append(denied, topic.Topic)
+		}
+	}
+	slices.Sort(denied)
+	return denied, nil
+}
+
+var errIncomplete = errors.New("the source has not answered for all topics")
+
 // Unreadable returns those of some topics that the login may not read, whether they exist or not. It fetches no record.
 func (c *Cluster) Unreadable(ctx context.Context, view *View, names []string) (denied []string, err error) {
 	request := kmsg.NewPtrFetchRequest()
@@ -84,8 +110,11 @@ func (c *Cluster) Unreadable(ctx context.Context, view *View, names []string) (d
 			denied = append(denied, topic.Topic)
 		}
 	}
+	if response.ThrottleMillis > 0 && len(response.Topics) == 0 { // the copy's own fetches show the rest
+		return c.Hidden(ctx, view, names)
+	}
 	if len(response.Topics) != len(names) {
-		err = errors.New("the source has not answered for all topics")
+		err = errIncomplete
 	}
 	return denied, cmp.Or(kerr.ErrorForCode(response.ErrorCode), err)
 }

@@ -98,10 +98,10 @@ func (c *Cluster) ClientAddresses(ctx context.Context, view *View, broker cluste
 	return addresses, kerr.ErrorForCode(resources[0].ErrorCode)
 }
 
-// ACLs returns all entries. A source without an authorizer has none, and is not secured.
-func (c *Cluster) ACLs(ctx context.Context, view *View) (bindings []acl.Binding, secured bool, err error) {
+// ACLs returns the entries for a kind of resources. A source without an authorizer has none, and is not secured.
+func (c *Cluster) ACLs(ctx context.Context, view *View, kind kmsg.ACLResourceType) (bindings []acl.Binding, secured bool, err error) {
 	answer, err := c.Ask(ctx, view.Broker, &kmsg.DescribeACLsRequest{
-		Version: 3, ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+		Version: 3, ResourceType: kind, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
 		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
 	})
 	if err != nil {

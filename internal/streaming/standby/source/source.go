@@ -55,6 +55,7 @@ type View struct {
 	Broker  cluster.BrokerID // any one
 	Brokers map[cluster.BrokerID]cluster.Endpoint
 	Topics  map[string]*Topic // those to copy
+	Unclear []string          // topics that it names without their partitions
 	Highest cluster.LeaderEpoch
 }
 
@@ -73,6 +74,15 @@ type Leader struct {
 
 // Names returns the names of the topics in order.
 func (v *View) Names() []string { return slices.Sorted(maps.Keys(v.Topics)) }
+
+// Sizes returns how many partitions each topic has.
+func (v *View) Sizes() map[string]int {
+	sizes := map[string]int{}
+	for name, topic := range v.Topics {
+		sizes[name] = len(topic.Partitions)
+	}
+	return sizes
+}
 
 // BrokerIDs returns the brokers in order.
 func (v *View) BrokerIDs() []cluster.BrokerID { return slices.Sorted(maps.Keys(v.Brokers)) }
@@ -201,7 +211,13 @@ func (c *Cluster) describe(ctx context.Context, address string) (*View, error) {
 const shareState = "__share_group_state"
 
 func (v *View) add(t *kmsg.MetadataResponseTopic) {
-	if t.Topic == nil || len(t.Partitions) == 0 || topics.ValidateName(*t.Topic) != nil || *t.Topic == shareState || !cluster.RulesOf(*t.Topic).Copied() {
+	if t.Topic == nil || topics.ValidateName(*t.Topic) != nil || *t.Topic == shareState || !cluster.RulesOf(*t.Topic).Copied() {
+		return
+	}
+	if len(t.Partitions) == 0 {
+		if t.ErrorCode != kerr.UnknownTopicOrPartition.Code {
+			v.Unclear = append(v.Unclear, *t.Topic)
+		}
 		return
 	}
 	topic := &Topic{ID: t.TopicID, Partitions: slices.Repeat([]Leader{{cluster.NoBroker, cluster.NoLeaderEpoch}}, len(t.Partitions))}
