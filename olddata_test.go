@@ -115,9 +115,17 @@ func TestOldRetentionStays(t *testing.T) {
 // TestOldStandbyOpens starts a standby with three records whose source is gone, before and after its failover.
 func TestOldStandbyOpens(t *testing.T) {
 	longtest.Slow(t)
-	for folder, role := range map[string]plan.Role{"following": plan.Following, "failed-over": plan.Active} {
-		dir := t.TempDir()
-		unpack(t, "6b634883", folder, dir)
+	for _, old := range []struct {
+		commit, folder string
+		role           plan.Role
+		offsets        []int64 // with one more record
+	}{
+		{"6b634883", "following", plan.Following, []int64{0, 1, 2, 3}},
+		{"6b634883", "failed-over", plan.Active, []int64{0, 1, 2, 2_000_000_000}},
+		{"83799751-standby", "failed-over", plan.Active, []int64{0, 1, 2, 2_000_000_000, 2_000_000_001}},
+	} {
+		dir, folder, role := t.TempDir(), old.folder, old.role
+		unpack(t, old.commit, folder, dir)
 		servers := start(t, Config{Data: dir, Properties: map[string]string{"log.retention.ms": "-1"}})
 		user := client(t, kgo.SeedBrokers(servers.Kafka()...), kgo.ConsumeTopics("old"), kgo.RequestTimeoutOverhead(admin.OrderTimeout))
 		order := func(action plan.Action) *plan.Answer {
@@ -134,10 +142,10 @@ func TestOldStandbyOpens(t *testing.T) {
 		order(plan.Failover)
 		must.NoError(t, user.ProduceSync(t.Context(), &kgo.Record{Topic: "old"}).FirstErr())
 		var offsets []int64
-		for len(offsets) < 4 {
+		for len(offsets) < len(old.offsets) {
 			user.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { offsets = append(offsets, r.Offset) })
 		}
-		if !slices.Equal(offsets, []int64{0, 1, 2, 2_000_000_000}) {
+		if !slices.Equal(offsets, old.offsets) {
 			t.Errorf("%s: the offsets are %v", folder, offsets)
 		}
 	}

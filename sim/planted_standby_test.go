@@ -60,10 +60,16 @@ var standbyBugs = []mutant.Bug{
 		Because: "the standby has a log that the source has never had",
 	},
 	{
-		Name:    "a failover leaves no offsets out",
-		Edits:   when(inPlan+"seal.go", "!tail.Internal && !hasGap", "false && hasGap"),
-		Proves:  []string{"offset-reused", "takeover-refuses"},
-		Because: "consumers skip new records, and producers are out of sequence",
+		Name:    "producers may skip no sequence after a failover",
+		Edits:   when(inPlan+"state.go", "s.Loss == nil || s.Role.IsStandby()", "true"),
+		Proves:  []string{"takeover-refuses"},
+		Because: "those whose last batches are lost are out of sequence",
+	},
+	{
+		Name:    "a failover names the source's ends as its cuts",
+		Edits:   expr("internal/streaming/standby/cuts.go", "p.Report.End", "p.Report.SourceEnd"),
+		Proves:  []string{"cut-wrong"},
+		Because: "applications that continue there skip new records",
 	},
 	{
 		Name: "a copy gives producers other ids",

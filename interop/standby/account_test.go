@@ -29,8 +29,7 @@ func (c counts) copies(value string) (records, places int) {
 
 // read returns the committed records of a topic of the standby, which must have no transaction that hangs.
 func (s *stage) read(topic string) counts {
-	reader := s.client(s.Standby, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	reader := s.client(s.Standby, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	defer reader.Close()
 	var ends kadm.ListedOffsets
 	harness.Until(s.t, "the end of the transactions in "+topic, func() error {
@@ -42,11 +41,7 @@ func (s *stage) read(topic string) counts {
 		return errors.Join(err, stableErr, ends.Error())
 	})
 	found, unread := counts{}, ends[topic]
-	for partition, end := range unread {
-		if end.Offset%1_000_000_000 == 0 { // no record shows the end of an empty log, or of a failover's gap
-			harness.Produce(s.t, reader, &kgo.Record{Topic: topic, Partition: partition})
-		}
-	}
+	maps.DeleteFunc(unread, func(_ int32, end kadm.ListedOffset) bool { return end.Offset == 0 })
 	for len(unread) > 0 {
 		for _, r := range harness.Consume(s.t, reader, 1) {
 			if !r.Attrs.IsControl() && r.Value != nil {

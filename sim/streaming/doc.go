@@ -204,7 +204,7 @@
 //	failover-misses        after a failover, the standby has all records from before the announced time
 //	failover-hangs         ... and opens without an open transaction
 //	failover-commits       ... and commits no transaction that has begun at the source
-//	offset-reused          ... and gives no record an offset that the source has used
+//	cut-wrong              ... and each log continues at the end of its copy, which the failover names
 //	takeover-refuses       idempotent producers continue at the standby
 //	takeover-stalls        after the last fault, a switch or failover ends, and so does every transaction
 package streaming

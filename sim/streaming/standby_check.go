@@ -351,7 +351,7 @@ func (s *sites) final() {
 		if s.Counts["records copied"] += len(copied); s.switched() {
 			s.checkSwitched(tp, h, copied, own, end)
 		} else {
-			s.checkFailedOver(tp, h, copied, own)
+			s.checkFailedOver(tp, h, copied, end)
 		}
 		if tp.Topic == transactional && s.switched() {
 			wanted := replay(slices.Concat(h.records[:min(end, len(h.records))], own), outcomes)
@@ -386,9 +386,9 @@ func (s *sites) checkSwitched(tp cluster.TopicPartition, h *history, copied, own
 	}
 }
 
-func (s *sites) checkFailedOver(tp cluster.TopicPartition, h *history, copied, own []stored) {
-	if at := slices.IndexFunc(own, func(r stored) bool { return r.name != "" }); at >= 0 && own[at].offset < len(h.records) {
-		s.Fail("offset-reused", "%s has offset %d of %v, and the source has used %d", own[at].name, own[at].offset, tp, len(h.records))
+func (s *sites) checkFailedOver(tp cluster.TopicPartition, h *history, copied []stored, cut int) {
+	if named, known := s.cuts.Of(tp); !known || int(named) != cut {
+		s.Fail("cut-wrong", "%v continues at offset %d, and the failover has named %v", tp, cut, s.cuts)
 	}
 	end := s.endBefore(tp, s.state.Loss.CompleteMs)
 	if end > 0 && !slices.ContainsFunc(copied, func(r stored) bool { return r.offset == end-1 && h.has(r) }) {

@@ -19,6 +19,7 @@ type operator struct {
 	stop     context.CancelFunc // kills the command; nil: none runs
 	fenced   bool               // the operator's fence keeps clients from the source
 	waitsFor string
+	cuts     plan.Cuts // that a failover has named
 }
 
 const operatorNode = firstMember
@@ -143,7 +144,8 @@ func (s *sites) setFence(ctx context.Context, fenced bool) {
 }
 
 func (s *sites) failOver(ctx context.Context, timeout time.Duration) {
-	if _, ok := s.order(ctx, timeout, plan.Order{Action: plan.Failover}); ok {
+	if answer, ok := s.order(ctx, timeout, plan.Order{Action: plan.Failover, WithCuts: true}); ok {
+		s.cuts = answer.Cuts
 		s.redirect(ctx)
 	}
 }

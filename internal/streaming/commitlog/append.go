@@ -134,7 +134,7 @@ func (w *writer) checkProducer(batch record.Batch, config *LogConfig, options Ap
 			return info, true, nil
 		}
 	}
-	err = w.producers.table.Check(batch, producers.Append{FromClient: options.Origin == Client, Guard: options.Guard, Connection: options.Connection})
+	err = w.producers.table.Check(batch, producers.Append{FromClient: options.Origin == Client, Guard: options.Guard, Connection: options.Connection, Cut: w.cut()})
 	if options.Origin == Client && options.Repairable {
 		if d, may := w.producers.mayLack(batch.ProducerID(), err); may {
 			err = fmt.Errorf("damaged batches may hide records of producer %d: %w", batch.ProducerID(), w.location.damageError(d))
@@ -176,6 +176,9 @@ func (l *Log) appendWithOffsets(data []byte, origin Origin) (AppendInfo, error) 
 		MaxTimestampMs: maxTimestamp, LogStart: l.published.logStart, LastLeaderEpoch: cluster.NoLeaderEpoch}
 	if valid == 0 {
 		return info, nil
+	}
+	if origin == Standby && record.OnlyControl(data) { // a failover must end on a full disk, too
+		origin = Coordinator
 	}
 	if err := l.location.dir().ClaimSpace(valid, l.location.purposeOf(origin)); err != nil {
 		return AppendInfo{}, err

@@ -23,6 +23,7 @@ type location struct {
 	now     func() time.Time
 	metrics *metrics // of all logs
 	some    *someLogs
+	role    *clusterRole
 	// expiryMs is Manager.ExpiryMs of now.
 	expiryMs func() int64
 	// background asks the manager to look after the log: to write its small files, or to

@@ -30,6 +30,7 @@ type Manager struct {
 
 	metrics metrics
 	some    someLogs
+	role    clusterRole
 
 	// changes is held to add or remove a log. Its holder may wait for a disk.
 	changes struct {
@@ -217,7 +218,7 @@ func (m *Manager) SetProducerExpiration(after time.Duration) {
 }
 
 func (m *Manager) newLog(d *logdir.Directory, tp cluster.TopicPartition) *Log {
-	at := &location{tp: tp, files: m.files, metrics: &m.metrics, some: &m.some, now: m.config.Now}
+	at := &location{tp: tp, files: m.files, metrics: &m.metrics, some: &m.some, role: &m.role, now: m.config.Now}
 	at.setDir(d)
 	at.expiryMs = m.expiryMs
 	l := newLog(at, m.config.FlushBytes)

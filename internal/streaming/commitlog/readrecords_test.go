@@ -13,7 +13,7 @@ import (
 )
 
 // copyShape appends a batch at each offset, as a follower of a compacted log does. The shape has r
-// for a batch with a record, e for one without, g for the marker of a failover, and a space for a missing offset.
+// for a batch with a record, e for one without, and a space for a missing offset.
 func copyShape(t *testing.T, l *Log, shape string) (values []string) {
 	t.Helper()
 	for i, kind := range shape {
@@ -24,9 +24,6 @@ func copyShape(t *testing.T, l *Log, shape string) (values []string) {
 		switch kind {
 		case ' ':
 			continue
-		case 'g':
-			batch = record.BuildMarker(record.Marker{Type: record.Abort}, record.GapProducerID, 0, 1, 0)
-			batch.SetBaseOffset(offset)
 		case 'e':
 			var err error
 			if batch, err = batch.Clean(1000, func(record.Record) bool { return false }, 0); err != nil {
@@ -45,7 +42,7 @@ func copyShape(t *testing.T, l *Log, shape string) (values []string) {
 // Consumers get all records, and no batch without records. Where the log ends with such batches, a
 // last one leads them to the end.
 func TestConsumersGetNoEmptyBatches(t *testing.T) {
-	for _, shape := range []string{"eerer", "rere", "reerr  err e", "eee", "  e", "r", "rrrrrrrrrrrrrrreerrrrrrrrrre", "e r", "ee ", "r  g", "r  gr"} {
+	for _, shape := range []string{"eerer", "rere", "reerr  err e", "eee", "  e", "r", "rrrrrrrrrrrrrrreerrrrrrrrrre", "e r", "ee "} {
 		for _, maxBytes := range []int{1, 200, 300, 1 << 20} {
 			l := openLog(t, openManager(t, testConfig(vfs.NewMem(), testDir)), smallSegments())
 			want := copyShape(t, l, shape)

@@ -20,6 +20,9 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 		return nil
 	}
 	config := l.location.config.Load()
+	if Mirrors(l) {
+		config = &LogConfig{}
+	}
 	// A first count without locks reads the records that the second one needs. The log may change under it.
 	l.writer.Lock()
 	truncations := l.writer.truncations
@@ -96,6 +99,7 @@ func (set *segmentSet) countOld(config *LogConfig, nowMs int64, truncations uint
 // RetainedFrom returns where the total retention would let a log start if it had only its local segments.
 func RetainedFrom(l *Log) (cluster.Offset, error) {
 	config := l.Config()
+	config.Delete = config.Delete && !Mirrors(l)
 	config.Tiered = false // a timestamp in the future keeps the only copy
 	l.writer.Lock()
 	now, truncations := l.published.view(), l.writer.truncations

@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,23 +41,59 @@ func TestACopyKeepsItsOffsetsAndGetsTheLeadersEpoch(t *testing.T) {
 	}
 }
 
-func TestAProducerMaySkipSequencesOnceAfterAGap(t *testing.T) {
+func TestAProducerMaySkipSequencesOnceAfterAFailover(t *testing.T) {
 	for _, restart := range []string{"none", "clean", "kill"} {
 		mem := vfs.NewMem()
 		m := openManager(t, testConfig(mem, "/logs"))
 		l := openLog(t, m, DefaultLogConfig())
 		must.NoError(t, copyAt(l, batchOf(t, idempotent(9, 0, 0), 5, "a"), 0))
-		must.NoError(t, copyAt(l, record.BuildMarker(record.Marker{Type: record.Abort}, record.GapProducerID, 0, 0, 5), 999_999_999))
 		if restart != "none" {
 			if restart == "clean" {
 				must.NoError(t, m.Close(true))
 			}
-			l = openLog(t, openManager(t, testConfig(mem.Clone(), "/logs")), DefaultLogConfig())
+			m = openManager(t, testConfig(mem.Clone(), "/logs"))
+			l = openLog(t, m, DefaultLogConfig())
 		}
-		if info := mustAppend(t, l, batchOf(t, idempotent(9, 0, 5), 5, "b")); info.First != 1_000_000_000 {
-			t.Errorf("restart %s: the record has offset %d", restart, info.First)
+		must.NoError(t, l.AssignEpoch(9, l.EndOffset()))
+		send := func(sequence int32) error {
+			_, err := l.AppendLeader(batchOf(t, idempotent(9, 0, sequence), 5, "b"), AppendOptions{LeaderEpoch: 9, NowMs: 1})
+			return err
 		}
-		_, err := l.AppendLeader(batchOf(t, idempotent(9, 0, 7), 5, "c"), AppendOptions{LeaderEpoch: 1, NowMs: 1})
-		wantCode(t, err, kerr.OutOfOrderSequenceNumber)
+		wantCode(t, send(5), kerr.OutOfOrderSequenceNumber) // as after a switch
+		m.SetRole(false, 8)
+		must.NoError(t, send(0)) // a retry
+		must.NoError(t, send(5))
+		wantCode(t, send(7), kerr.OutOfOrderSequenceNumber)
+		if l.EndOffset() != 2 {
+			t.Errorf("restart %s: the log ends at %d", restart, l.EndOffset())
+		}
 	}
+}
+
+func TestAStandbyHasNoRetentionOfItsOwn(t *testing.T) {
+	config := DefaultLogConfig()
+	config.RetentionBytes = 0
+	m := openManager(t, testConfig(vfs.NewMem(), "/logs"))
+	m.SetRole(true, 0)
+	l := openLog(t, m, config)
+	must.NoError(t, copyAt(l, batchOf(t, idempotent(9, 0, 0), 5, "a"), 0))
+	l.SetHighWatermark(1)
+	for want, closed := range []bool{true, false} {
+		m.SetRole(closed, 0)
+		retained, err := RetainedFrom(l)
+		must.NoError(t, err)
+		m.RunRetention()
+		if int(l.StartOffset()) != want || int(retained) != want {
+			t.Errorf("closed %v: the log starts at %d, and a tiered one would at %d", closed, l.StartOffset(), retained)
+		}
+	}
+}
+
+func TestAFailoversMarkersUseTheReserve(t *testing.T) {
+	l := openLog(t, openManager(t, testConfig(vfs.NewMem(), "/logs")), DefaultLogConfig())
+	full := l.location.dir().NoteFull(errors.New("no room"))
+	if copyAt(l, batchOf(t, idempotent(9, 0, 0), 5, "a"), 0) == nil {
+		t.Fatalf("records are copied after %v", full)
+	}
+	must.NoError(t, copyAt(l, record.BuildMarker(record.Marker{Type: record.Abort}, 9, 0, 0, 5), 0))
 }

@@ -68,16 +68,22 @@ func BuildMarker(marker Marker, producerID int64, producerEpoch int16, leaderEpo
 	return builder.mustBuild()
 }
 
-// GapProducerID is the producer of the marker that follows the offsets which a standby's failover leaves out. No
-// producer gets that id: Apache's begin at zero, and ours follow the clock.
+// GapProducerID is the producer of a marker that earlier versions wrote in a standby's failover, after offsets that they left
+// out. It is far above the ids that producers get, and must not count as one.
 const GapProducerID int64 = 1 << 48
 
-// GapOffsets is the least that a failover leaves out. New records begin at a multiple of it, which people recognise.
-const GapOffsets = 1_000_000_000
+// Filler reports whether a batch has nothing for a consumer. The header is enough.
+func (b Batch) Filler() bool { return b.Count() == 0 }
 
-// Filler reports whether a batch has nothing for a consumer: it has no records, or ends a failover's gap. kafka-go gives
-// each marker to its application, which expects none in a topic without transactions. The header is enough.
-func (b Batch) Filler() bool { return b.Count() == 0 || b.Control() && b.ProducerID() == GapProducerID }
+// OnlyControl reports whether all of some batches are control batches.
+func OnlyControl(batches []byte) bool {
+	for batch, err := range All(batches) {
+		if err != nil || !batch.Control() {
+			return false
+		}
+	}
+	return true
+}
 
 func (m Marker) encode() (key, value []byte) {
 	return binary.BigEndian.AppendUint16([]byte{0, 0}, uint16(m.Type)), binary.BigEndian.AppendUint32([]byte{0, 0}, uint32(m.CoordinatorEpoch))

@@ -154,8 +154,6 @@ type FetchRequest struct {
 	LeaderOnly bool
 	// AsStored gives a Client the batches without records, too. A standby needs their sequence numbers.
 	AsStored bool
-	// TookOver means that the cluster has been a standby: see leadOverGap.
-	TookOver bool
 	// NearRack is the consumer's rack if it may be sent to a replica there, otherwise "". Listener
 	// is the one that it uses.
 	NearRack, Listener string

@@ -14,6 +14,7 @@ import (
 	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/record"
 )
 
 // An append has these steps. Package admission decides at each whether it continues, from the facts of admit.go.
@@ -133,7 +134,7 @@ func (m *Manager) notHosted(tp cluster.TopicPartition) error {
 // end before the batch is in the log. Decompression comes first, so that no election waits for it.
 func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effects) {
 	batches := h.log.Validate(op.request.Parts[part].Records, op.request.Origin, nowMs)
-	noRoom := h.dependsOnFullFollower()
+	noRoom := h.dependsOnFullFollower() && !record.OnlyControl(op.request.Parts[part].Records)
 	h.role.RLock()
 	defer h.role.RUnlock()
 

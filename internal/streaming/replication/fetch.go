@@ -141,9 +141,6 @@ func (op *fetchOp) lookAt(part *FetchPart, v *view, first bool, effects *effects
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if first && op.request.TookOver && op.onlyRecords() {
-		leadOverGap(part, h.log.StartOffset())
-	}
 	v.err = op.admitLocked(part, v)
 	if v.err != nil {
 		if errors.Is(v.err, errNotLeader) || errors.Is(v.err, kerr.FencedLeaderEpoch) {

@@ -3,7 +3,6 @@ package replication
 import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
-	"understudy/internal/streaming/record"
 )
 
 // To replication, a standby's copy is a producer that brings its offsets: see commitlog.Standby.
@@ -40,12 +39,4 @@ func (m *Manager) SkipTo(log *commitlog.Log, epoch cluster.LeaderEpoch, start cl
 		}
 		return h.continueAtEnd(effects)
 	})
-}
-
-// leadOverGap serves a consumer from the log start if retention has moved that to the end of a failover's gap. A group
-// that has read everything has an offset from before the gap. Out of range, it would reset, and skip the new records.
-func leadOverGap(part *FetchPart, start cluster.Offset) {
-	if 0 <= part.FetchOffset && part.FetchOffset < start && start >= record.GapOffsets-1 && (start+1)%record.GapOffsets <= 1 {
-		part.FetchOffset, part.LastFetchedEpoch = start, cluster.NoLeaderEpoch
-	}
 }

@@ -99,8 +99,7 @@ func (c *copier) step(ctx context.Context) {
 	}
 	c.storeNotes(ctx, led)
 	if state.Role == plan.Sealing {
-		const sealers = 16
-		c.runner.Each(len(led), sealers, func(i int) { led[i].seal(&state.State) })
+		c.seal(ctx, &state.State, led)
 	}
 }
 

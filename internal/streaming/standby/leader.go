@@ -12,7 +12,6 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
-	"understudy/internal/streaming/group/records"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/standby/plan"
@@ -90,8 +89,8 @@ func (c *copier) names(producers []int64) (found []plan.Transaction, err error) 
 	return found, err
 }
 
-// scan visits the records of one read, without markers, and returns where the next one begins.
-func (r *replica) scan(from, end cluster.Offset, visit func(*record.Record) error) (cluster.Offset, error) {
+// scan visits the records of one read, also markers, and returns where the next one begins.
+func (r *replica) scan(from, end cluster.Offset, visit func(record.Batch, *record.Record) error) (cluster.Offset, error) {
 	data, err := r.read(max(from, r.log.LocalStartOffset()), readBytes, end)
 	if err != nil || len(data) == 0 {
 		return end, err
@@ -100,12 +99,9 @@ func (r *replica) scan(from, end cluster.Offset, visit func(*record.Record) erro
 		if err != nil {
 			return from, err
 		}
-		if batch.Control() {
-			continue
-		}
 		for next, err := range batch.Records(commitlog.DecompressedMax) {
 			if err == nil {
-				err = visit(&next)
+				err = visit(batch, &next)
 			}
 			if err != nil {
 				return from, fmt.Errorf("%v, offset %d: %w", r.tp, max(next.Offset, batch.BaseOffset()), err)
@@ -115,25 +111,31 @@ func (r *replica) scan(from, end cluster.Offset, visit func(*record.Record) erro
 	return plan.End(data), nil
 }
 
-// latestValues returns what a compacted log says.
-func (r *replica) latestValues() (latest map[string][]byte, err error) {
-	latest = map[string][]byte{}
+// replay visits a whole log.
+func (r *replica) replay(visit func(record.Batch, *record.Record)) (err error) {
 	for from, end := r.log.LocalStartOffset(), r.log.EndOffset(); from < end && err == nil; {
-		from, err = r.scan(from, end, func(one *record.Record) error {
-			if latest[string(one.Key)] = slices.Clone(one.Value); one.Value == nil {
-				delete(latest, string(one.Key))
-			}
-			return nil
-		})
+		from, err = r.scan(from, end, func(batch record.Batch, one *record.Record) error { visit(batch, one); return nil })
 	}
-	return latest, err
+	return err
+}
+
+// latestValues returns what a compacted log without transactions says.
+func (r *replica) latestValues() (map[string][]byte, error) {
+	latest := map[string][]byte{}
+	return latest, r.replay(func(_ record.Batch, one *record.Record) {
+		if one.Value == nil {
+			delete(latest, string(one.Key))
+		} else {
+			latest[string(one.Key)] = slices.Clone(one.Value)
+		}
+	})
 }
 
 // inspect looks for records of a later release, which our coordinators would pass over. It continues where it has stopped.
 func (c *copier) inspect() (done bool, err error) {
 	until, done := c.runner.Now().Add(workTime), true
 	c.eachLed(func(r *replica, _ cluster.LeaderEpoch) {
-		check := map[string]func(*record.Record) error{cluster.OffsetsTopic: checkGroupRecord, cluster.TransactionsTopic: checkTransactionRecord}[r.tp.Topic]
+		check := map[string]func(record.Batch, *record.Record) error{cluster.OffsetsTopic: plan.NewGroups().Replay, cluster.TransactionsTopic: checkTransactionRecord}[r.tp.Topic]
 		from, end := cluster.NoOffset, r.log.HighWatermark()
 		for r.update(func() { from = r.inspected }); check != nil && err == nil && from < end; {
 			if done = done && c.runner.Now().Before(until); !done {
@@ -147,19 +149,7 @@ func (c *copier) inspect() (done bool, err error) {
 	return done, err
 }
 
-func checkGroupRecord(r *record.Record) error {
-	key, err := records.DecodeKey(r.Key)
-	switch {
-	case err != nil || r.Value == nil:
-	case key.Kind == records.OffsetKey:
-		_, err = records.DecodeOffset(r.Value)
-	case key.Kind == records.GroupKey:
-		_, err = records.DecodeGroup(r.Value)
-	}
-	return err
-}
-
-func checkTransactionRecord(r *record.Record) error {
+func checkTransactionRecord(_ record.Batch, r *record.Record) error {
 	_, known, err := lifecycle.DecodeKey(r.Key)
 	if known && r.Value != nil {
 		_, err = lifecycle.DecodeValue(r.Value)
@@ -167,44 +157,54 @@ func checkTransactionRecord(r *record.Record) error {
 	return err
 }
 
-// seal appends what the log lacks after a failover. The next step finds nothing to add.
-func (r *replica) seal(state *plan.State) {
+// seal appends what the logs lack after a failover.
+func (c *copier) seal(ctx context.Context, state *plan.State, led []*replica) {
+	const sealers = 16
+	cuts, err := c.readCuts(ctx, state)
+	if err == nil { // otherwise the next step tries again
+		c.runner.Each(len(led), sealers, func(i int) { led[i].seal(state, cuts) })
+	}
+}
+
+func (r *replica) seal(state *plan.State, cuts plan.Cuts) {
 	var sealed bool
-	if r.update(func() { sealed = r.sealedIn == r.epoch }); sealed || !r.permitted || r.epoch.Behind(state.Floor) {
+	r.update(func() { sealed = r.sealedIn == r.epoch })
+	if sealed || !r.permitted || r.epoch.Behind(state.Floor) {
 		return
 	}
-	batches, err := r.ending(state)
+	batches, err := r.ending(cuts)
 	if err == nil && len(batches) > 0 {
-		if err = r.append(batches, r.epoch); err == nil {
-			r.wake.Wake()
-		}
+		err = r.append(batches, r.epoch)
 	}
 	r.update(func() {
-		if r.failure = ""; err != nil {
+		if err != nil {
 			r.failure = err.Error()
-		} else if len(batches) == 0 {
-			r.sealedIn = r.epoch
+		} else {
+			r.failure, r.sealedIn = "", r.epoch
 		}
 	})
 }
 
-func (r *replica) ending(state *plan.State) ([]byte, error) {
-	log := r.snapshot()
-	last, err := r.lastBatch(log)
-	if err != nil {
-		return nil, err
-	}
-	tail := plan.Tail{End: log.End, Last: last, Producers: r.log.Producers().List(), Internal: cluster.RulesOf(r.tp.Topic).Internal()}
+func (r *replica) ending(cuts plan.Cuts) ([]byte, error) {
+	tail, nowMs := plan.Tail{End: r.log.EndOffset(), Producers: r.log.Producers().List()}, r.runner.Now().UnixMilli()
 	if r.tp.Topic == cluster.TransactionsTopic {
 		latest, err := r.latestValues()
 		if err != nil {
 			return nil, err
 		}
 		for _, key := range slices.Sorted(maps.Keys(latest)) {
-			tail.Keys = append(tail.Keys, []byte(key))
+			tail.Changes = append(tail.Changes, plan.Change{Key: []byte(key)})
 		}
 	}
-	return plan.Seal(&tail, state, r.runner.Now().UnixMilli())
+	if r.tp.Topic == cluster.OffsetsTopic {
+		groups := plan.NewGroups()
+		// The coordinator passes over an unreadable record, too.
+		if err := r.replay(func(batch record.Batch, one *record.Record) { _ = groups.Replay(batch, one) }); err != nil {
+			return nil, err
+		}
+		tail.Changes = groups.Limit(cuts, nowMs)
+	}
+	return plan.Seal(&tail, nowMs)
 }
 
 // verify compares the committed records on this broker's disk with the source's, from an offset on.

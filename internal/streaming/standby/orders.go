@@ -29,12 +29,15 @@ func (s *Standby) Perform(order *plan.Order, done func(*plan.Answer)) {
 		defer cancel()
 		answer := &plan.Answer{}
 		err := s.perform(ctx, order, answer)
+		answer.State = s.state.Load().State
+		if err == nil && order.WithCuts && answer.State.Failover() > 0 {
+			answer.Cuts, err = s.readCuts(ctx, &answer.State)
+		}
 		if again, ok := errors.AsType[waiting](err); ok {
 			answer.Waiting = string(again)
 		} else if err != nil {
 			answer.Error = err.Error()
 		}
-		answer.State = s.state.Load().State
 		done(answer)
 	})
 }

@@ -195,6 +195,7 @@ func (s *Standby) apply(old, next *stored) {
 	if s.started.Load() {
 		s.SetFloor(next.Floor)
 	}
+	s.Logs.SetRole(next.Role != plan.Active, next.Failover())
 	if open := next.Role == plan.Active; open != (old.Role == plan.Active) {
 		s.Replicas.SetClosed(!open)
 		for _, c := range s.coordinators {

@@ -246,6 +246,9 @@ func (m *manager) stepFailover(ctx context.Context, state *stored) error {
 		}
 	}
 	if state.Role == plan.Halted && next.Role == plan.Sealing {
+		if err := m.storeCuts(ctx, survey); err != nil {
+			return waiting(err.Error())
+		}
 		next.Loss = new(*state.Loss)
 		if err := m.listTorn(ctx, next.Loss); err != nil {
 			return err

@@ -30,6 +30,7 @@ func (t *Tier) retentionOf(log *commitlog.Log) (catalog.Retention, error) {
 		return r, errors.New("the topic has lost its settings: set its retention, and remote.storage.enable to true or false")
 	case log.HasRemote() && !config.Delete:
 		return r, fmt.Errorf("compaction waits for that: set cleanup.policy=compact,delete, and delete the records before offset %d", log.LocalStartOffset())
+	case commitlog.Mirrors(log):
 	case config.Delete && now.Sub(t.started) >= t.RetentionCheck-usualRetentionCheck:
 		r.Ms, r.Bytes = config.RetentionMs, config.RetentionBytes
 	}

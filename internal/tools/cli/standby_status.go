@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -20,17 +21,18 @@ type standbyReport struct {
 	State  plan.State   `json:"state"`
 	Status *plan.Status `json:"status,omitempty"`
 	// LagSeconds is null until the first copy is complete.
-	LagSeconds *float64 `json:"lag_seconds"`
+	LagSeconds *float64  `json:"lag_seconds"`
+	Cuts       plan.Cuts `json:"cuts,omitempty"`
 }
 
 func (s *standby) status(ctx context.Context, _ []string) error {
-	answer, err := s.order(ctx, &plan.Order{Action: plan.ShowStatus})
+	answer, err := s.order(ctx, &plan.Order{Action: plan.ShowStatus, WithCuts: true})
 	if err != nil {
 		return err
 	}
 	state, status := &answer.State, answer.Status
 	if s.json {
-		report := standbyReport{State: *state, Status: status}
+		report := standbyReport{State: *state, Status: status, Cuts: answer.Cuts}
 		if status != nil && status.CompleteMs > 0 {
 			report.LagSeconds = new(status.LagSeconds(state, status.AtMs))
 		}
@@ -44,6 +46,7 @@ func (s *standby) status(ctx context.Context, _ []string) error {
 	}
 	if state.Loss != nil && state.Role != plan.Halted {
 		s.showLoss(state.Loss)
+		s.showCuts(answer.Cuts)
 	}
 	return nil
 }
@@ -209,5 +212,20 @@ func (s *standby) showLoss(loss *plan.Loss) {
 	table(s.out, strings.Fields("TRANSACTIONAL-ID PRODUCER-ID ABORTED-IN RECENTLY-ENDED-IN MORE-PARTITIONS"), rows)
 	if more := loss.TornCount - len(loss.Torn); more > 0 {
 		s.say("There are %d more.", more)
+	}
+}
+
+func (s *standby) showCuts(cuts plan.Cuts) {
+	var rows [][]string
+	for _, topic := range slices.Sorted(maps.Keys(cuts)) {
+		for partition, cut := range cuts[topic] {
+			if !cluster.RulesOf(topic).Internal() {
+				rows = append(rows, []string{topic, fmt.Sprint(partition), fmt.Sprint(cut)})
+			}
+		}
+	}
+	if len(rows) > 0 && !s.json {
+		s.say("The logs continue at these offsets. An application that keeps a higher one outside of a group must go back to the cut:")
+		table(s.out, strings.Fields("TOPIC PARTITION CUT"), rows)
 	}
 }

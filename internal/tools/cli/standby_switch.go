@@ -198,8 +198,8 @@ func failoverCommand(t *standbyTarget) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "failover", Short: "Take over from a source that is lost; show what is missing, and ask", Args: cobra.NoArgs,
-		Long: `It never touches the source. Keep clients from returning there. Open transactions are aborted, and each partition's offsets
-jump ahead, so that no consumer skips a new record. If this command is killed, run it again.`,
+		Long: `It never touches the source. Keep clients from returning there. Open transactions are aborted. New records get the offsets
+of the lost ones, and groups that were further go back to that cut. If this command is killed, run it again.`,
 		RunE: t.do(func(s *standby, ctx context.Context, _ []string) error { return s.failover(ctx, yes) }),
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
@@ -207,7 +207,7 @@ jump ahead, so that no consumer skips a new record. If this command is killed, r
 }
 
 func (s *standby) failover(ctx context.Context, yes bool) error {
-	order := &plan.Order{Action: plan.Failover}
+	order := &plan.Order{Action: plan.Failover, WithCuts: true}
 	answer, err := s.order(ctx, &plan.Order{Action: plan.ShowLoss})
 	if err != nil && !answer.State.HasDone(order) {
 		return err
@@ -229,8 +229,10 @@ func (s *standby) failover(ctx context.Context, yes bool) error {
 		return fmt.Errorf("%w; the failover may have begun, and this command continues it", err)
 	}
 	s.say("This cluster has taken over. Lead the clients to it, and restart those with transactions.")
-	if s.showLoss(answer.State.Loss); s.json {
-		return PrintJSON(s.out, standbyReport{State: answer.State})
+	s.showLoss(answer.State.Loss)
+	s.showCuts(answer.Cuts)
+	if s.json {
+		return PrintJSON(s.out, standbyReport{State: answer.State, Cuts: answer.Cuts})
 	}
 	return nil
 }

@@ -218,7 +218,7 @@ func TestFailedSwitchLiftsItsFence(t *testing.T) {
 	source.write(source.application(), "orders", "again")
 }
 
-func TestFailoverCommitsNoLostTransactionAndReusesNoOffset(t *testing.T) {
+func TestFailoverCommitsNoLostTransaction(t *testing.T) {
 	source, standby := newSite(t, 1), newSite(t, 2)
 	source.topic("single", 0, []int32{1}, []int32{1})
 	source.topic("orders", 0, []int32{1})
@@ -238,7 +238,7 @@ func TestFailoverCommitsNoLostTransactionAndReusesNoOffset(t *testing.T) {
 		t.Errorf("the transaction is %+v", known)
 	}
 	standby.write(standby.application(), "orders", "b")
-	standby.expectCommitted("orders", "0=a", "2000000000=b")
+	standby.expectCommitted("orders", "0=a", "3=b")
 
 	source.must(producer.EndTransaction(t.Context(), kgo.TryCommit)) // it was a rehearsal
 	source.expect("standby follow "+standby.address(), "add --force.* error: this cluster cannot follow")
@@ -248,23 +248,27 @@ func TestFailoverCommitsNoLostTransactionAndReusesNoOffset(t *testing.T) {
 	source.await("standby status", "__transaction_state are stopped")
 	source.expect("standby recopy --yes", "Copying again: __transaction_state, orders.* ok$")
 	source.awaitRecordsOf(standby)
-	source.expectCommitted("orders", "0=a", "2000000000=b")
+	source.expectCommitted("orders", "0=a", "3=b")
 }
 
-func TestAnOffsetFromBeforeAFailoverOutlastsRetention(t *testing.T) {
-	source, standby := newSite(t, 1), newSite(t, 1)
-	source.topic("quiet", 3, []int32{1})
+func (s site) commit(group, topic string, offset int64) {
+	s.t.Helper()
+	s.must(s.client.CommitAllOffsets(s.t.Context(), group, kadm.Offsets{topic: {0: {Topic: topic, At: offset}}}))
+}
+
+func TestFailoverContinuesLogsAndGroupsAtTheCut(t *testing.T) {
+	source, standby := newSite(t, 1), newSite(t, 2)
+	source.topic("orders", 3, []int32{1})
+	source.commit("behind", "orders", 2)
+	source.commit("ahead", "orders", 5) // as if the last two records were lost
 	standby.follow(source, "")
-	standby.expect("standby failover --yes", " ok$")
-	_, err := standby.client.DeleteRecords(t.Context(), kadm.Offsets{"quiet": {0: {Topic: "quiet", At: -1}}})
-	standby.must(err)
-	standby.write(standby.application(), "quiet", "new")
-	consumer := standby.application(kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"quiet": {0: kgo.NewOffset().At(3)}}))
-	fetches := consumer.PollRecords(t.Context(), 1)
-	if records := fetches.Records(); len(records) != 1 || records[0].Offset != 2_000_000_000 {
-		t.Errorf("the consumer gets %v, %v", records, fetches.Err())
+	standby.expect("standby failover --yes", "TOPIC PARTITION CUT orders 0 3 .*ok$")
+	if last := standby.write(standby.application(), "orders", "a", "b", "c"); last != 5 {
+		t.Errorf("the third new record has the offset %d", last)
 	}
+	standby.await("group show behind", "orders 0 2 ")
+	standby.await("group show ahead", "orders 0 3 ")
+	standby.expect("standby status", "TOPIC PARTITION CUT orders 0 3 ")
 }
 
 func TestStandbyKeepsWhatItsSourceLoses(t *testing.T) {

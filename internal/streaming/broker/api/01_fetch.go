@@ -75,7 +75,6 @@ func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerI
 		MaxBytes:         max(min(body.MaxBytes, h.config.FetchMaxBytes), 1), // 0 also returns the first batch
 		Isolation:        body.IsolationLevel,
 		AsStored:         request.ClientID == plan.ClientID,
-		TookOver:         h.standby.Promotion() > 0,
 		LeaderOnly:       follower || caller.ReadsCommitted() && request.Version <= 10,
 	}
 	if follower {

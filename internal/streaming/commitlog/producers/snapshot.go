@@ -38,9 +38,6 @@ func (t *Table) Snapshot() []byte {
 	count := uint32(0)
 	for _, id := range slices.Sorted(maps.Keys(t.producers)) {
 		p := t.producers[id]
-		if p.loose {
-			continue
-		}
 		if p.length == 0 {
 			// The log has seen only a marker in this epoch.
 			out = appendSnapshotEntry(out, p, Batch{record.NoSequence, 0, cluster.NoOffset, p.lastTimestamp}, p.txnFirst)

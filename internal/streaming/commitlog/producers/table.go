@@ -59,7 +59,6 @@ type producer struct {
 	lastTimestamp    int64
 	txnFirst         cluster.Offset // of its open transaction, or NoOffset
 	seenMs           int64          // when this process last saw one of its batches; not on disk
-	loose            bool           // batches after its last one may be lost, so any sequence may follow; see loosen
 	loaded           bool           // seenMs is only when the files were read; see NoteLoaded
 	markerConnection uint64         // Append.Connection of its last marker, or elsewhere; not on disk
 	// window holds the last batches of this epoch, oldest first.
@@ -156,7 +155,7 @@ func (t *Table) List() []State {
 // LastOffset returns the end of a producer's last batch, or NoOffset. known is false if any sequence may follow.
 func (t *Table) LastOffset(producerID int64) (last cluster.Offset, known bool) {
 	if p := t.producers[producerID]; p != nil {
-		return p.lastOffset(), !p.loose
+		return p.lastOffset(), true
 	}
 	return cluster.NoOffset, false
 }
@@ -184,6 +183,9 @@ type Append struct {
 	// Connection is the number of the connection on which a coordinator sent a marker; 0: the
 	// coordinator is on this broker. Later connections have higher numbers.
 	Connection uint64
+	// Cut is where a standby's failover has cut the log, or 0. A producer that has not written since may skip sequences: it may
+	// have had more batches acknowledged, and librdkafka would give up.
+	Cut cluster.Offset
 }
 
 // Check applies the rules for a leader's append (Kafka: ProducerAppendInfo).
@@ -206,7 +208,8 @@ func (t *Table) checkProducer(batch record.Batch, options Append) error {
 	if batch.Control() {
 		return t.checkMarker(batch, known, options.Connection)
 	}
-	if options.FromClient && !known.loose {
+	mayLackBatches := known.length > 0 && known.lastOffset() < options.Cut
+	if options.FromClient && !mayLackBatches {
 		if err := known.checkSequence(batch); err != nil {
 			return err
 		}
@@ -277,11 +280,7 @@ type Completed struct {
 // If the marker ended a transaction, Update returns it; otherwise the zero value.
 func (t *Table) Update(header record.Batch, marker *record.Marker, nowMs int64) Completed {
 	id := header.ProducerID()
-	if id < 0 {
-		return Completed{}
-	}
-	if id == record.GapProducerID && header.Control() {
-		t.loosen()
+	if id < 0 || (id == record.GapProducerID && header.Control()) {
 		return Completed{}
 	}
 	if t.producers == nil {
@@ -295,8 +294,8 @@ func (t *Table) Update(header record.Batch, marker *record.Marker, nowMs int64) 
 	if known.epoch != header.ProducerEpoch() {
 		known.epoch, known.length, known.carried = header.ProducerEpoch(), 0, nil
 	}
-	known.lastTimestamp, known.seenMs, known.loose = header.MaxTimestamp(), nowMs, false
 	known.loaded = false
+	known.lastTimestamp, known.seenMs = header.MaxTimestamp(), nowMs
 	if header.Transactional() {
 		delete(t.verifications, id)
 	}
@@ -322,14 +321,6 @@ func (t *Table) Update(header record.Batch, marker *record.Marker, nowMs int64) 
 		t.addTransaction(transaction{id, known.txnFirst, cluster.NoOffset})
 	}
 	return Completed{}
-}
-
-// loosen follows a standby's failover. The producers may have had more batches acknowledged, and librdkafka gives up
-// if its next one is out of sequence. Retries are still recognised, but a snapshot leaves such producers out.
-func (t *Table) loosen() {
-	for _, p := range t.producers { // any order: each is independent
-		p.loose = p.txnFirst == cluster.NoOffset
-	}
 }
 
 // transactionAt returns the index of the first transaction that does not begin below an offset.

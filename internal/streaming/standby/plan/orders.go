@@ -58,6 +58,7 @@ type Order struct {
 	Source    string                 `json:"source,omitempty"`
 	Rate      *int64                 `json:"rate,omitempty"`
 	Force     bool                   `json:"force,omitempty"`
+	WithCuts  bool                   `json:"with_cuts,omitempty"` // for any action
 	SelfFence bool                   `json:"self_fence,omitempty"`
 	SourceID  string                 `json:"source_id,omitempty"`
 	Switch    int64                  `json:"switch,omitempty"`
@@ -80,6 +81,7 @@ type Answer struct {
 	Status       *Status       `json:"status,omitempty"`
 	Review       *Review       `json:"review,omitempty"`
 	Loss         *Loss         `json:"loss,omitempty"`
+	Cuts         Cuts          `json:"cuts,omitempty"` // after a failover
 	Verified     *Verified     `json:"verified,omitempty"`
 	Partitions   []Partition   `json:"partitions,omitempty"`
 	Transactions []Transaction `json:"transactions,omitempty"`

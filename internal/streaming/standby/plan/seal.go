@@ -12,54 +12,59 @@ import (
 //
 //   - It aborts the open transactions, and the transactional ids are forgotten. Otherwise a producer could commit a
 //     transaction whose records are gone.
-//   - It leaves out more offsets than the source can have used. Consumers and other systems may hold any of those. If new
-//     records got them, a consumer that knows no leader epochs would skip these records.
+//   - It limits the groups' offsets to the cuts, because new records get the offsets of the lost ones.
+//   - It removes the members of classic groups. One that knows no leader epochs would continue, and commit, beyond the cut.
+//     Now it has to join again, and to ask for its offsets.
 //
-// What is missing follows from the log alone, so the next leader can finish it.
+// What is missing follows from the log and the cuts, so the next leader can finish it.
 
-const gapOffsets = record.GapOffsets
+// Cuts has Note.Cuts by topic.
+type Cuts map[string][]cluster.Offset
+
+// Of returns 0 for a partition that the standby lacks. A cut is not known if an earlier version has begun the failover.
+func (c Cuts) Of(tp cluster.TopicPartition) (cut cluster.Offset, known bool) {
+	if list := c[tp.Topic]; tp.Partition >= 0 && int(tp.Partition) < len(list) {
+		return list[tp.Partition], true
+	}
+	return 0, len(c) > 0 && cluster.RulesOf(tp.Topic).Copied()
+}
+
+// Change is a record for a coordinator's topic.
+type Change struct {
+	Key, Value []byte
+	Headers    []record.Header
+}
 
 // Tail is the end of a log that is to be sealed.
 type Tail struct {
 	End       cluster.Offset
-	Last      []byte // its last batch, if it has one
 	Producers []producers.State
-	Keys      [][]byte // that need a tombstone: the transactional ids
-	Internal  bool     // no consumer holds its offsets
+	Changes   []Change
 }
 
-// Seal returns the batches that a log lacks, or nil if it is sealed.
-func Seal(tail *Tail, state *State, nowMs int64) (batches []byte, err error) {
+// Seal returns the batches that a log lacks. A log without open transactions or changes still ends with its last record.
+func Seal(tail *Tail, nowMs int64) (batches []byte, err error) {
 	next := tail.End
 	add := func(batch record.Batch) {
 		batch.SetBaseOffset(next)
 		batches, next = append(batches, batch...), batch.NextOffset()
 	}
-	abort := func(producer int64, epoch int16, coordinator int32) {
-		add(record.BuildMarker(record.Marker{Type: record.Abort, CoordinatorEpoch: max(coordinator, 0)}, producer, epoch, 0, nowMs))
-	}
 	for _, p := range tail.Producers {
 		if p.TxnFirstOffset != cluster.NoOffset {
-			abort(p.ProducerID, p.Epoch, p.CoordinatorEpoch)
+			add(record.BuildMarker(record.Marker{Type: record.Abort, CoordinatorEpoch: max(p.CoordinatorEpoch, 0)}, p.ProducerID, p.Epoch, 0, nowMs))
 		}
 	}
-	const keysEach = 100
-	for keys := range slices.Chunk(tail.Keys, keysEach) {
+	const changesEach = 100
+	for changes := range slices.Chunk(tail.Changes, changesEach) {
 		builder := record.NewBuilder(record.DefaultOptions())
-		for _, key := range keys {
-			builder.Append(nowMs, key, nil)
+		for _, c := range changes {
+			builder.Append(nowMs, c.Key, c.Value, c.Headers...)
 		}
 		batch, err := builder.Build()
 		if err != nil {
 			return nil, err
 		}
 		add(batch)
-	}
-	last := record.Batch(tail.Last)
-	hasGap := len(last) > 0 && last.ProducerID() == record.GapProducerID && last.LeaderEpoch() >= state.Floor
-	if !tail.Internal && !hasGap {
-		next = (next+cluster.Offset(state.Loss.Behind)+2*gapOffsets-1)/gapOffsets*gapOffsets - 1
-		abort(record.GapProducerID, 0, 0) // for Apache's brokers, whose clients could hang at an empty batch
 	}
 	return batches, nil
 }

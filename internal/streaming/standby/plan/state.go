@@ -61,6 +61,14 @@ type State struct {
 	FencedMs int64  `json:"fenced_ms,omitempty"`
 }
 
+// Failover returns Promotion if the cluster has taken over in a failover, and otherwise 0.
+func (s *State) Failover() cluster.LeaderEpoch {
+	if s.Loss == nil || s.Role.IsStandby() {
+		return 0
+	}
+	return s.Promotion
+}
+
 // Broker is one of the standby's.
 type Broker struct {
 	ID   cluster.BrokerID `json:"id"`
@@ -116,6 +124,8 @@ type Note struct {
 	Young      bool            `json:"young,omitempty"` // the source had no such topic at CompleteMs
 	Stops      map[int32]Stop  `json:"stops,omitempty"`
 	Skipped    map[int32]int64 `json:"skipped,omitempty"` // offsets that the source deleted before they were copied
+	// Cuts has, by partition, where the copy has ended in a failover. An entry never changes.
+	Cuts []cluster.Offset `json:"cuts,omitempty"`
 }
 
 // Stop is why a partition takes no records. The zero value means that it does.
@@ -129,8 +139,12 @@ type Stop struct {
 // NotCompared is the stop of a log that was there before following began.
 var NotCompared = Stop{Cause: "it was here before, and the source has not shown the same last records"}
 
-// epochDistance is how far Floor is above the source's epochs. A lost source may have had more elections.
-const epochDistance = 1 << 20
+// Each takeover uses up leader epochs. These distances leave room for over 15,000 switches, or 3,000 failovers.
+const (
+	epochDistance = 1 << 13 // of Floor from the source's epochs
+	haltDistance  = 1 << 14 // is above all epochs that elections can reach while a halt is being written
+	lostDistance  = 1 << 17 // is added in a failover: the source may have had elections that we have not seen
+)
 
 // FloorAbove returns the floor for the highest leader epoch of the source.
 func (s *State) FloorAbove(source cluster.LeaderEpoch) cluster.LeaderEpoch {

@@ -23,9 +23,6 @@ type Surveyed struct {
 // Ends is a reading of where the source's logs end, also their records that are not committed yet.
 type Ends map[cluster.TopicPartition]cluster.Offset
 
-// haltDistance is above all epochs that elections can reach while a halt is being written.
-const haltDistance = 1 << 16
-
 // halt ends the copy. A leader reads the state again in each of its epochs, so none copies in an epoch above the new floor.
 func (s State) halt(survey *Survey) State {
 	if s.Role == Following {
@@ -145,10 +142,13 @@ func (s State) BeginFailover(survey *Survey, loss Loss) (State, error) {
 		return s, s.WrongRole()
 	}
 	s.Loss, s.Switching = &loss, false
-	return s.halt(survey), nil
+	s = s.halt(survey)
+	s.Floor += lostDistance
+	return s, nil
 }
 
-// StepFailover returns the next state, or what it waits for. Before the caller stores Sealing, it lists the transactions.
+// StepFailover returns the next state, or what it waits for. Before the caller stores Sealing, it lists the transactions, and
+// stores the cuts.
 func (s State) StepFailover(survey *Survey) (_ State, waiting string) {
 	if waiting = cmp.Or(survey.Leaderless(), survey.moving(s.Floor)); waiting != "" {
 		return s, waiting

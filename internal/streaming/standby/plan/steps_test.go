@@ -10,7 +10,6 @@ import (
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/producers"
-	"understudy/internal/streaming/record"
 )
 
 var tp0 = cluster.TopicPartition{Topic: "t"}
@@ -97,23 +96,16 @@ func TestNoOrderOfOrdersOpensBothSides(t *testing.T) {
 }
 
 func TestSeal(t *testing.T) {
-	state := &State{Floor: 100, Loss: &Loss{Behind: 7}}
 	open := []producers.State{{ProducerID: 1, TxnFirstOffset: cluster.NoOffset}, {ProducerID: 2, TxnFirstOffset: 3}}
-	gapIn := func(epoch cluster.LeaderEpoch) []byte {
-		return record.BuildMarker(record.Marker{Type: record.Abort}, record.GapProducerID, 0, epoch, 0)
-	}
-	const gap = record.GapProducerID
 	for name, test := range map[string]struct {
 		tail Tail
 		want [][2]int64 // the producer and the last offset of each batch
 	}{
-		"an open transaction":  {Tail{End: 5, Producers: open}, [][2]int64{{2, 5}, {gap, 2*gapOffsets - 1}}},
-		"the source was ahead": {Tail{End: gapOffsets - 3}, [][2]int64{{gap, 3*gapOffsets - 1}}},
-		"sealed":               {Tail{End: gapOffsets, Last: gapIn(100)}, nil},
-		"the source's gap":     {Tail{End: gapOffsets, Last: gapIn(99)}, [][2]int64{{gap, 3*gapOffsets - 1}}},
-		"transactional ids":    {Tail{End: 5, Keys: [][]byte{{1}, {2}}, Internal: true}, [][2]int64{{-1, 6}}},
+		"no open transaction": {Tail{End: 5, Producers: open[:1]}, nil},
+		"an open transaction": {Tail{End: 5, Producers: open}, [][2]int64{{2, 5}}},
+		"transactional ids":   {Tail{End: 5, Changes: []Change{{Key: []byte{1}}, {Key: []byte{2}}}}, [][2]int64{{-1, 6}}},
 	} {
-		batches, err := Seal(&test.tail, state, 0)
+		batches, err := Seal(&test.tail, 0)
 		must.NoError(t, err)
 		var got [][2]int64
 		for _, batch := range split(batches) {
@@ -157,5 +149,17 @@ func TestAddMinISR(t *testing.T) {
 		if settings[minISRKey] != test.want {
 			t.Errorf("%+v: %v", test, settings)
 		}
+	}
+}
+
+func TestEpochsLastForManySwitches(t *testing.T) {
+	var epoch cluster.LeaderEpoch
+	for i := range 15_000 {
+		s := State{Role: Following}
+		s.Floor = s.FloorAbove(epoch)
+		if !(2 * s.Floor).Plausible() {
+			t.Fatalf("follow is refused after %d switches", i)
+		}
+		epoch = epoch.Above(s.halt(&Survey{Highest: epoch.Above(s.Floor)}).Floor)
 	}
 }
