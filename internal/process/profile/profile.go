@@ -4,6 +4,7 @@ package profile
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ func Read(path string) (map[string]string, error) {
 	if path == "" {
 		return map[string]string{}, nil
 	}
-	data, err := os.ReadFile(path)
+	data, err := readSmall(path)
 	if err != nil {
 		return nil, err
 	}
@@ -32,6 +33,22 @@ func Read(path string) (map[string]string, error) {
 		properties[name] = Trim(name, value)
 	}
 	return properties, nil
+}
+
+// bytesMax leaves room for certificates in a file's values. A broker reads the file that a standby's operator names.
+const bytesMax = 1 << 20
+
+func readSmall(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	data, err := io.ReadAll(io.LimitReader(file, bytesMax+1))
+	if len(data) > bytesMax {
+		return nil, fmt.Errorf("%s is larger than 1 MiB, so it is no file of client properties", path)
+	}
+	return data, err
 }
 
 // Trim removes the spaces around a value as Java's ConfigDef does, also with passwords. The console tools take
