@@ -41,7 +41,8 @@ func (t *Tier) mayBeCopied(log *commitlog.Log) bool {
 }
 
 func (t *Tier) mayLackCopied(log *commitlog.Log) bool {
-	if !isEmpty(log) || !t.mayBeCopied(log) {
+	recopies := commitlog.Mirrors(log) && !log.LostFolder() // a standby's copies may be of a history that it has given up
+	if !isEmpty(log) || !t.mayBeCopied(log) || recopies {
 		return false
 	}
 	p := t.partitionOf(log)
