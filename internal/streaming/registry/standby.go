@@ -13,6 +13,7 @@ const (
 	PathStandby       = "/understudy/standby"        // the cluster's role
 	pathStandbyTopics = "/understudy/standby/topics" // a note for each topic
 	pathStandbyCopied = "/understudy/standby/copied" // which ACLs and quotas are the source's
+	pathStandbyLease  = "/understudy/standby/lease"  // which command runs
 )
 
 // NoVersion is the version of a znode that does not exist.
@@ -82,6 +83,11 @@ func (r *Registry) DeleteStandbyNote(ctx context.Context, topic string) error {
 // UpdateStandbyCopied is UpdateStandbyNote for the list of ACLs and quotas.
 func (r *Registry) UpdateStandbyCopied(ctx context.Context, change func([]byte) ([]byte, error)) error {
 	return r.createOrUpdate(ctx, pathStandbyCopied, change)
+}
+
+// UpdateStandbyLease is UpdateStandbyNote for the lease of commands.
+func (r *Registry) UpdateStandbyLease(ctx context.Context, change func([]byte) ([]byte, error)) error {
+	return r.createOrUpdate(ctx, pathStandbyLease, change)
 }
 
 // createOrUpdate must not be called before PathStandby exists.

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,11 +26,13 @@ import (
 type review struct {
 	*Standby
 	plan.Review
-	state   *plan.State
-	address string
-	source  *source.Cluster
-	view    *source.View
-	theirs  *plan.State // nil: the source is Apache's
+	state        *plan.State
+	address      string
+	source       *source.Cluster
+	view         *source.View
+	theirs       *plan.State               // nil: the source is Apache's
+	limits       []map[string]plan.Setting // of the source's brokers
+	deniedGroups []string
 	// returned is plan.State.Returned. closes means that the cluster serves clients, and would no longer.
 	returned, closes bool
 }
@@ -69,7 +70,7 @@ func (s *Standby) review(ctx context.Context, state *plan.State, address string)
 		r.refuse("The source has the id of this cluster, %s. Name the standby with --cluster, and the source as the argument.", r.SourceID)
 		return r
 	}
-	for _, check := range []func(context.Context){r.checkKind, r.checkRoles, r.checkRights, r.checkSettings, r.checkBrokers, r.checkUsers, r.checkReach} {
+	for _, check := range []func(context.Context){r.checkKind, r.checkRoles, r.checkRights, r.checkSettings, r.checkBrokers, r.checkGroups, r.checkFit, r.checkUsers, r.checkReach} {
 		check(ctx)
 	}
 	return r
@@ -93,6 +94,9 @@ func (r *review) checkKind(ctx context.Context) {
 	}
 }
 
+const forgotten = "The source is fenced by a switch that this cluster's ensemble has forgotten, so the records since then are only here. " +
+	`Delete nothing: "understudy standby failover" opens this cluster with all of them.`
+
 func (r *review) checkRoles(context.Context) {
 	var own []string
 	for topic := range r.Metadata.Image().Topics() {
@@ -107,6 +111,8 @@ func (r *review) checkRoles(context.Context) {
 		r.refuse(`A failover has begun. Finish it with "understudy standby failover".`)
 	case r.state.Role.IsStandby() && r.state.SourceID != r.SourceID:
 		r.refuse("This cluster follows the cluster %s, and that source is %s. A standby has one source.", r.state.SourceID, r.SourceID)
+	case r.state.HasForgotten(theirs, r.ClusterID):
+		r.refuse("%s", forgotten)
 	case r.state.Role.IsStandby():
 	case theirs.Role.IsStandby() && theirs.SourceID == r.ClusterID:
 		r.refuse("The source is a standby of this cluster. Switch to it first.")
@@ -160,7 +166,7 @@ func (r *review) checkSettings(ctx context.Context) {
 		{unknown, "These settings do not exist here, and are left out: %s."},
 		{tiered, "These topics are tiered at the source: %s. Unless they have remote.storage.enable here, all their records stay on the disks."},
 		{short, "These compacted topics have a delete.retention.ms below an hour: %s. If they lag for that long, also in the first copy, they need a new one."},
-		{otherID, `These topics have another id at the source: %s. franz-go's clients stop at that in a switch; "understudy standby recopy" corrects it.`},
+		{otherID, `These topics have another id at the source: %s. franz-go's clients stop at that in a switch. A new copy gets the source's id.`},
 	} {
 		if len(kind.names) > 0 {
 			r.warn(kind.format, some(kind.names))
@@ -168,38 +174,83 @@ func (r *review) checkSettings(ctx context.Context) {
 	}
 }
 
-// checkBrokers asks each of the source's brokers for its addresses and groups.
+// checkBrokers asks each of the source's brokers for its settings.
 func (r *review) checkBrokers(ctx context.Context) {
 	ids := r.view.BrokerIDs()
-	addresses, groups := make([][]string, len(ids)), make([][]kmsg.ListGroupsResponseGroup, len(ids))
 	errs := make([]error, len(ids))
-	r.runner.Each(len(ids), len(ids), func(i int) {
-		if addresses[i], errs[i] = r.source.ClientAddresses(ctx, r.view, ids[i]); errs[i] == nil {
-			groups[i], errs[i] = r.source.Groups(ctx, ids[i])
-		}
-	})
-	var lacking []string
+	r.limits = make([]map[string]plan.Setting, len(ids))
+	r.runner.Each(len(ids), len(ids), func(i int) { r.limits[i], errs[i] = r.source.BrokerSettings(ctx, ids[i]) })
 	for i, id := range ids {
 		if errors.Is(errs[i], kerr.ClusterAuthorizationFailed) && len(r.Refusals) == 0 {
 			r.need(errs[i], "DescribeConfigs", "listeners")
 		} else if errs[i] != nil && len(r.Refusals) == 0 {
-			r.hinder("The source's broker %d does not show its listeners and groups: %v.", id, errs[i])
+			r.hinder("The source's broker %d does not show its settings: %v.", id, errs[i])
 		}
-		r.Clients = append(r.Clients, addresses[i]...)
-		for _, group := range groups[i] {
-			if kind := strings.ToLower(group.GroupType); kind == "share" || kind == "streams" {
-				lacking = append(lacking, group.Group)
-			}
+		r.Clients = append(r.Clients, source.ClientAddresses(r.limits[i], r.view.Brokers[id])...)
+	}
+	if !slices.Equal(ids, r.liveBrokers()) {
+		r.warn("The source's brokers have the ids %v, and the standby's %v. Running clients find the standby soonest if each address keeps its id.", ids, r.liveBrokers())
+	}
+}
+
+func (r *review) checkGroups(ctx context.Context) {
+	groups, err := r.source.Groups(ctx, r.view)
+	if err != nil && len(r.Refusals) == 0 {
+		r.hinder("The source does not show its groups: %v.", err)
+	}
+	var lacking []string
+	for _, g := range groups {
+		if g.Type == "share" || g.Type == "streams" {
+			lacking = append(lacking, g.Name)
 		}
 	}
 	if len(lacking) > 0 {
 		r.hinder("The source has share groups or streams groups, which understudy lacks: %s. Delete them there.", some(lacking))
 	}
-	if len(slices.Concat(groups...)) > 0 && r.view.Topics[cluster.OffsetsTopic] == nil && r.stillHides(ctx) {
+	switch {
+	case len(groups) == 0:
+	case r.view.Topics[cluster.OffsetsTopic] != nil:
+		r.checkHomes(ctx, groups)
+		_, r.deniedGroups, _ = r.source.Commits(ctx, []source.Group{{Name: anyName, Coordinator: r.view.Broker}}) // any other answer allows it
+	case r.stillHides(ctx):
 		r.refuse("The source has groups, but hides %s. Their members and offsets could not follow.", cluster.OffsetsTopic)
 	}
-	if !slices.Equal(ids, r.liveBrokers()) {
-		r.warn("The source's brokers have the ids %v, and the standby's %v. Running clients find the standby soonest if each address keeps its id.", ids, r.liveBrokers())
+}
+
+// checkHomes finds groups in other partitions than Kafka's formula gives, as Redpanda has them. Records from before the topic
+// got more partitions do not count.
+func (r *review) checkHomes(ctx context.Context, groups []source.Group) {
+	written := r.source.LastWritten(ctx, r.view)
+	latest := make([]int64, len(written))
+	for partition, times := range written {
+		latest[partition] = slices.Max(slices.AppendSeq([]int64{0}, maps.Values(times)))
+	}
+	for _, g := range groups {
+		home := r.view.HomeOf(g.Name)
+		if at := slices.IndexFunc(written, func(w source.Written) bool { return w[g.Name] > latest[home] }); at >= 0 {
+			r.refuse("The source keeps group %s in partition %d of %s, and Kafka in partition %d. Its groups would lose their offsets here.",
+				g.Name, at, cluster.OffsetsTopic, home)
+			return
+		}
+	}
+}
+
+// checkFit finds a standby that is only good for a trial.
+func (r *review) checkFit(context.Context) {
+	ours := r.Metadata.Image().Brokers()
+	if len(ours) == 1 && slices.ContainsFunc(r.view.Names(), func(name string) bool { return r.view.Topics[name].Replicas > 1 }) {
+		r.Shortfalls = append(r.Shortfalls, "The source has replicated topics, and the standby only one broker.")
+	}
+	reachable := func(e cluster.Endpoint) bool { return e.Host != "localhost" && !net.ParseIP(e.Host).IsLoopback() }
+	if reachable(r.view.Brokers[r.view.Broker]) && !slices.ContainsFunc(ours, func(b cluster.Broker) bool { return slices.ContainsFunc(b.Endpoints, reachable) }) {
+		r.Shortfalls = append(r.Shortfalls, "The standby advertises only loopback addresses, which the source's clients on other machines cannot reach.")
+	}
+}
+
+// warnOfGroups says which groups' offsets cannot be compared.
+func (r *review) warnOfGroups() {
+	if len(r.deniedGroups) > 0 {
+		r.warn("A switch cannot compare the groups' offsets. %s", needs("Describe", "group", r.deniedGroups))
 	}
 }
 
@@ -256,6 +307,9 @@ func (r *review) checkReach(ctx context.Context) {
 		} else if answers[i].Waiting != "" {
 			r.hinder("The standby's %s.", answers[i].Waiting)
 		}
+		for _, theirs := range r.limits {
+			r.CompareBrokers(theirs, answers[i].Limits)
+		}
 		uncertified = slices.DeleteFunc(uncertified, func(host string) bool { return !slices.Contains(answers[i].Uncertified, host) })
 	}
 	if len(uncertified) > 0 {
@@ -282,6 +336,11 @@ func (s *Standby) reach(ctx context.Context, order *plan.Order, answer *plan.Ans
 	if err := cmp.Or(errs...); err != nil {
 		answer.Waiting = fmt.Sprintf("broker %d does not reach all brokers of the source: %v", s.ID, err)
 	}
+	settings := map[string]string{}
+	for _, entry := range config.DescribeBroker(s.Dynamic.Layers()) {
+		settings[entry.Name] = *cmp.Or(entry.Value, new(""))
+	}
+	answer.Limits = plan.BrokerLimits(settings)
 	answer.Uncertified = slices.DeleteFunc(order.Hosts, func(host string) bool { return !s.Lacks(host) })
 	return nil
 }

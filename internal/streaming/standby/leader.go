@@ -131,32 +131,6 @@ func (r *replica) latestValues() (map[string][]byte, error) {
 	})
 }
 
-// inspect looks for records of a later release, which our coordinators would pass over. It continues where it has stopped.
-func (c *copier) inspect() (done bool, err error) {
-	until, done := c.runner.Now().Add(workTime), true
-	c.eachLed(func(r *replica, _ cluster.LeaderEpoch) {
-		check := map[string]func(record.Batch, *record.Record) error{cluster.OffsetsTopic: plan.NewGroups().Replay, cluster.TransactionsTopic: checkTransactionRecord}[r.tp.Topic]
-		from, end := cluster.NoOffset, r.log.HighWatermark()
-		for r.update(func() { from = r.inspected }); check != nil && err == nil && from < end; {
-			if done = done && c.runner.Now().Before(until); !done {
-				return
-			}
-			if from, err = r.scan(from, end, check); err == nil {
-				r.update(func() { r.inspected = from })
-			}
-		}
-	})
-	return done, err
-}
-
-func checkTransactionRecord(_ record.Batch, r *record.Record) error {
-	_, known, err := lifecycle.DecodeKey(r.Key)
-	if known && r.Value != nil {
-		_, err = lifecycle.DecodeValue(r.Value)
-	}
-	return err
-}
-
 // seal appends what the logs lack after a failover.
 func (c *copier) seal(ctx context.Context, state *plan.State, led []*replica) {
 	const sealers = 16

@@ -130,6 +130,9 @@ func (m *manager) mirror(ctx context.Context, state *stored, view *source.View, 
 // checkFence finds a source that has been replaced. It still answers, and the lag stays small.
 func (m *manager) checkFence(ctx context.Context, view *source.View) []string {
 	answer, err := m.source.Order(ctx, view.Broker, &plan.Order{Action: plan.ShowState})
+	if err == nil && m.state.Load().HasForgotten(&answer.State, m.ClusterID) {
+		return []string{forgotten}
+	}
 	if err != nil || answer.State.Role != plan.Fenced || answer.State.FencedBy == m.ClusterID {
 		return nil
 	}

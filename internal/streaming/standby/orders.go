@@ -3,11 +3,13 @@ package standby
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/standby/plan"
 )
 
@@ -61,6 +63,8 @@ func (s *Standby) perform(ctx context.Context, order *plan.Order, answer *plan.A
 		return s.check(ctx, state, order.Source, answer)
 	case plan.Follow:
 		return s.follow(ctx, state, order, answer)
+	case plan.Hold, plan.Release:
+		return s.lease(ctx, state, order, answer)
 	case plan.Fence, plan.Unfence, plan.Reopen:
 		return s.fence(ctx, order)
 	}
@@ -97,10 +101,7 @@ func (t *term) perform(ctx context.Context, state *stored, order *plan.Order, an
 	case plan.Name:
 		answer.Transactions, err = t.copier.names(order.Producers)
 	case plan.Inspect:
-		var done bool
-		if done, err = t.copier.inspect(); err == nil && !done {
-			err = waiting(fmt.Sprintf("broker %d is reading the records of groups and transactions", t.ID))
-		}
+		answer.Inspected, err = t.copier.inspect(ctx)
 	case plan.Verify:
 		if answer.Verified, err = t.copier.verify(ctx, order.Partition, order.From); err != nil {
 			err = waiting(err.Error())
@@ -120,17 +121,21 @@ func (s *Standby) check(ctx context.Context, state *stored, address string, answ
 	if answer.Review = &r.Review; r.closes {
 		r.warn("This cluster is active. It would refuse all writes and groups, so following needs --force.")
 	}
+	defer r.warnOfGroups()
 	if !t.serves(&state.State) || r.SourceID != state.SourceID {
 		return nil
 	}
-	answers, errs := s.askAll(ctx, s.leaders(), reachTimeout, &plan.Order{Action: plan.Inspect})
-	for i, err := range errs {
-		if answers[i].Waiting != "" {
-			return waiting(answers[i].Waiting)
-		}
-		if err != nil {
-			r.hinder("The standby's coordinators may not understand the source's records: %v.", err)
-		}
+	found, err := s.inspectAll(ctx)
+	r.deniedGroups = append(r.deniedGroups, found.Denied...)
+	switch _, waits := errors.AsType[waiting](err); {
+	case waits:
+		return err
+	case err != nil:
+		r.hinder("The standby's coordinators may not understand the source's records: %v.", err)
+	case found.Difference != "":
+		r.hinder("The groups' offsets differ: %s.", found.Difference)
+	case found.Unknown != "":
+		r.warn("The groups' offsets could not be compared: %s.", found.Unknown)
 	}
 	problems, err := t.manager.mirrorNow(ctx)
 	if err != nil {
@@ -207,4 +212,22 @@ func (s *Standby) fence(ctx context.Context, order *plan.Order) error {
 		s.announce(ctx)
 	}
 	return err
+}
+
+func (s *Standby) lease(ctx context.Context, state *stored, order *plan.Order, answer *plan.Answer) error {
+	if state.version == registry.NoVersion {
+		return state.WrongRole()
+	}
+	var lease plan.Lease
+	err := s.Registry.UpdateStandbyLease(ctx, func(data []byte) ([]byte, error) {
+		var old plan.Lease
+		_ = json.Unmarshal(data, &old) // one that is missing or unreadable is free
+		lease = old.After(order)
+		return json.Marshal(lease)
+	})
+	if err != nil {
+		return waiting(err.Error())
+	}
+	answer.Lease = &lease
+	return nil
 }

@@ -37,14 +37,15 @@ type replica struct {
 	compare   background.Retry
 	compareAt time.Time // of a partition that is stopped
 
-	guard     sync.Mutex // is taken after the fetchers' locks, and not held during a wait
-	copy      *plan.Copy // nil without a note
-	sink      *sink      // of the order
-	busy      bool       // a sink is changing the log
-	refused   bool       // a comparison has failed
-	failure   string
-	sealedIn  cluster.LeaderEpoch
-	inspected cluster.Offset // see inspect
+	guard    sync.Mutex // is taken after the fetchers' locks, and not held during a wait
+	copy     *plan.Copy // nil without a note
+	sink     *sink      // of the order
+	busy     bool       // a sink is changing the log
+	refused  bool       // a comparison has failed
+	failure  string
+	sealedIn cluster.LeaderEpoch
+
+	inspection inspection
 }
 
 func (r *replica) update(change func()) {

@@ -17,6 +17,7 @@
 //  5. Our leader epochs and new producer ids exceed the source's before a client writes.
 //  6. A fence is lifted only after a write that keeps its switch from opening the standby.
 //  7. Nothing is written to the source, except the fence of a switch.
+//  8. A time at which the copy is called complete has a proof: see plan/progress.go.
 package standby
 
 import (
@@ -110,8 +111,7 @@ func (t *turn) take(ctx context.Context, runner background.Runner) bool {
 func New(ctx context.Context, config Config) (*Standby, error) {
 	s := &Standby{Config: config, runner: config.NewRunner(), reading: newTurn(), watched: queue.NewSignal(), changed: queue.NewSignal()}
 	s.state.Store(&stored{State: plan.State{Role: plan.Active}, version: registry.NoVersion})
-	_, err := s.refresh(ctx)
-	return s, err
+	return s, s.load(ctx)
 }
 
 // Start begins the loops. The broker's controller exists, and OnEvent is called from now on.
@@ -194,6 +194,9 @@ func (s *Standby) refresh(ctx context.Context) (*stored, error) {
 func (s *Standby) apply(old, next *stored) {
 	if s.started.Load() {
 		s.SetFloor(next.Floor)
+	}
+	if next.Role != old.Role || next.Promotion != old.Promotion {
+		s.noteOpened(&next.State)
 	}
 	s.Logs.SetRole(next.Role != plan.Active, next.Failover())
 	if open := next.Role == plan.Active; open != (old.Role == plan.Active) {

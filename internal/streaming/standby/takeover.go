@@ -33,6 +33,7 @@ type attempt struct {
 	number   int64
 	fenced   []cluster.BrokerID // those of the source that have fenced themselves
 	mirrored map[string]int     // the source's topics when its settings and rights were read
+	compared bool               // the groups' offsets
 	ends     plan.Ends
 	endsAt   time.Time // when they were first read
 }
@@ -166,12 +167,32 @@ func (m *manager) stepSwitch(ctx context.Context, state *stored, order *plan.Ord
 	if why != "" && !same && !state.SelfFence {
 		why += "; the source may still be written to"
 	}
+	// A source that has fenced itself shows no groups. The check before the switch has compared them.
+	if next.Role != plan.Following && !a.compared && !state.SelfFence {
+		if err := m.confirmGroups(ctx); err != nil {
+			return err
+		}
+		a.compared = true
+		return nil // with a later reading of the ends
+	}
 	if next.Role == plan.Active {
 		if err := m.source.Confirm(ctx, view); err != nil {
 			return waiting(err.Error())
 		}
 	}
 	return m.store(ctx, state, survey, next, why)
+}
+
+func (m *manager) confirmGroups(ctx context.Context) error {
+	switch found, err := m.inspectAll(ctx); {
+	case err != nil:
+		return waiting(err.Error())
+	case found.Difference != "":
+		return errors.New(found.Difference)
+	case found.Unknown != "":
+		return waiting("the groups' offsets cannot be compared: " + found.Unknown)
+	}
+	return nil
 }
 
 // orderSource returns nil when every broker of the source has acted on an order.

@@ -91,7 +91,7 @@ func (m *manager) create(ctx context.Context, state *plan.State, view *source.Vi
 		case settings[name] == nil:
 			fail(name, cmp.Or(err, errors.New("the source does not describe its settings")))
 		default:
-			if topic, err := m.newTopic(ctx, state, name, view.Topics[name], settings[name], taken); err != nil {
+			if topic, err := m.newTopic(ctx, state, name, view.Topics[name], settings[name], cmp.Or(notes[name], &plan.Note{}), taken); err != nil {
 				fail(name, err)
 			} else {
 				fresh, taken = append(fresh, topic), append(taken, name)
@@ -111,6 +111,9 @@ func (m *manager) create(ctx context.Context, state *plan.State, view *source.Vi
 	names = append(names, unnoted...)
 	noted := m.changeNotes(ctx, names, func(i int, _ *plan.Note) *plan.Note {
 		note := &plan.Note{SinceMs: state.SinceMs, SourceID: view.Topics[names[i]].ID, BeganMs: m.runner.Now().UnixMilli()}
+		if i < len(fresh) {
+			note.Local, note.Replicas = plan.Local(fresh[i].Config), len(fresh[i].Assignment.Partitions[0].Replicas)
+		}
 		if before != nil && before.Topics[names[i]] == nil { // it had no records then
 			note.CompleteMs, note.Young = before.Asked.UnixMilli(), true
 		}
@@ -147,14 +150,15 @@ func (m *manager) stillOpen(ctx context.Context, state *plan.State) cluster.Brok
 
 // newTopic keeps the source's topic id: franz-go's clients stop at another one.
 func (m *manager) newTopic(
-	ctx context.Context, state *plan.State, name string, theirs *source.Topic, settings map[string]plan.Setting, taken []string,
+	ctx context.Context, state *plan.State, name string, theirs *source.Topic, settings map[string]plan.Setting, earlier *plan.Note, taken []string,
 ) (topic cluster.NewTopic, err error) {
 	keys := m.Config.Config
 	if err := topics.CheckCase(name, taken, keys.DiskIgnoresCase); err != nil {
 		return topic, err
 	}
 	least := map[string]int16{cluster.OffsetsTopic: keys.OffsetsTopicReplicationFactor, cluster.TransactionsTopic: keys.Transactions.TopicReplicationFactor}[name]
-	placed, err := m.place(ctx, state, name, 0, len(theirs.Partitions), max(theirs.Replicas, int(cmp.Or(least, keys.DefaultReplicationFactor))))
+	replicas := cmp.Or(earlier.Replicas, max(theirs.Replicas, int(cmp.Or(least, keys.DefaultReplicationFactor))))
+	placed, err := m.place(ctx, state, name, 0, len(theirs.Partitions), replicas)
 	if err != nil {
 		return topic, err
 	}
@@ -169,6 +173,13 @@ func (m *manager) newTopic(
 	defaults := config.Effective(m.Dynamic.Layers(), nil)
 	topic.Config, _ = plan.Settings(settings, nil, defaults, isValid)
 	plan.AddMinISR(topic.Config, settings, defaults, theirs.Replicas, len(placed[0].Replicas))
+	kept := maps.Clone(topic.Config)
+	maps.Copy(kept, earlier.Local)
+	if err := config.ValidateTopic(kept); err == nil {
+		topic.Config = kept
+	} else if len(earlier.Local) > 0 {
+		m.Logger.Warn("the settings of the earlier copy do not fit the source's topic", "topic", name, "settings", earlier.Local, "error", err)
+	}
 	return topic, nil
 }
 
@@ -236,6 +247,9 @@ func (m *manager) mirrorSettings(ctx context.Context, view *source.View) (proble
 	if err := cmp.Or(err, unread); err != nil {
 		return []string{fmt.Sprintf("The settings of topics cannot be compared: %v.", err)}
 	}
+	if err := m.noteLocal(ctx, notes, ours); err != nil {
+		problems = append(problems, fmt.Sprintf("The standby's own settings of topics cannot be noted: %v.", err))
+	}
 	if len(denied) > 0 {
 		problems = append(problems, needs("DescribeConfigs", "topic", denied))
 	}
@@ -259,6 +273,26 @@ func (m *manager) mirrorSettings(ctx context.Context, view *source.View) (proble
 		}
 	}
 	return problems
+}
+
+// noteLocal updates plan.Note.Local and Replicas. The check before a new copy has called it.
+func (m *manager) noteLocal(ctx context.Context, notes map[string]*plan.Note, settings map[string]map[string]string) error {
+	var changed []string
+	var replicas []int
+	image := m.Metadata.Image()
+	for _, name := range slices.Sorted(maps.Keys(notes)) {
+		first, exists := image.Partition(cluster.TopicPartition{Topic: name})
+		same := len(first.Replicas) == notes[name].Replicas && maps.Equal(plan.Local(settings[name]), notes[name].Local)
+		if exists && !same {
+			changed, replicas = append(changed, name), append(replicas, len(first.Replicas))
+		}
+	}
+	return cmp.Or(m.changeNotes(ctx, changed, func(i int, note *plan.Note) *plan.Note {
+		if note != nil {
+			note.Local, note.Replicas = plan.Local(settings[changed[i]]), replicas[i]
+		}
+		return note
+	})...)
 }
 
 // some lists the first names.

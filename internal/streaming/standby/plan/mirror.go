@@ -1,7 +1,9 @@
 package plan
 
 import (
+	"cmp"
 	"crypto/sha256"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -42,6 +44,64 @@ func Settings(source map[string]Setting, present, defaults map[string]string, va
 		}
 	}
 	return wanted, unknown
+}
+
+// Local returns the settings that a new copy of a topic keeps.
+func Local(settings map[string]string) map[string]string {
+	local := maps.Clone(settings)
+	maps.DeleteFunc(local, func(key, _ string) bool { return !IsLocal(key) || strings.HasSuffix(key, ".throttled.replicas") })
+	return local
+}
+
+// brokerLimits are the settings of brokers that applications notice, and that no topic's settings carry.
+var brokerLimits = []struct {
+	key    string
+	worse  int // the sign of our value minus the source's; 0: any difference
+	effect string
+}{
+	{offsetsRetentionKey, -1, "Idle groups would lose their offsets"},
+	{"transactional.id.expiration.ms", -1, "Idle transactional producers could fail"},
+	{"producer.id.expiration.ms", -1, "Late retries could be stored twice"},
+	{"transaction.max.timeout.ms", -1, "Transactional producers could be refused"},
+	{"group.min.session.timeout.ms", 1, "Consumers could be refused"},
+	{"group.max.session.timeout.ms", -1, "Consumers could be refused"},
+	{"group.max.size", -1, "Consumers could be refused"},
+	{"offset.metadata.max.bytes", -1, "Commits could be refused"},
+	{"socket.request.max.bytes", -1, "Large requests could be refused"},
+	{"message.max.bytes", -1, "New topics could refuse large records"},
+	{"num.partitions", 0, "New topics would differ"},
+	{"auto.create.topics.enable", 0, "Applications that name a new topic would notice"},
+}
+
+const offsetsRetentionKey = "offsets.retention.minutes"
+
+// CompareBrokers adds the differences between a broker of the source and one of ours. It repeats no sentence.
+func (r *Review) CompareBrokers(source map[string]Setting, standby map[string]string) {
+	for _, limit := range brokerLimits {
+		theirs, ours := source[limit.key].Value, standby[limit.key]
+		there, _ := strconv.ParseInt(theirs, 10, 64)
+		here, _ := strconv.ParseInt(ours, 10, 64)
+		harmless := strings.EqualFold(theirs, ours) || (limit.worse != 0 && cmp.Compare(here, there) != limit.worse)
+		if theirs == "" || ours == "" || harmless {
+			continue
+		}
+		list := &r.Warnings
+		if limit.key == offsetsRetentionKey { // no later correction brings those back
+			list = &r.Shortfalls
+		}
+		if text := fmt.Sprintf("%s is %s at the source, and %s on the standby. %s.", limit.key, theirs, ours, limit.effect); !slices.Contains(*list, text) {
+			*list = append(*list, text)
+		}
+	}
+}
+
+// BrokerLimits returns those of a broker's settings that CompareBrokers reads.
+func BrokerLimits(all map[string]string) map[string]string {
+	some := map[string]string{}
+	for _, limit := range brokerLimits {
+		some[limit.key] = all[limit.key]
+	}
+	return some
 }
 
 // DeleteRetention returns delete.retention.ms, and whether the topic is compacted.

@@ -31,11 +31,13 @@ const (
 	Verify    Action = "verify" // Partition, From
 	Fence     Action = "fence"  // from a standby to its source: Standby, Switch; without a Switch, it changes nothing
 	Unfence   Action = "unfence"
+	Hold      Action = "hold"    // Command, Replaces: see Lease
+	Release   Action = "release" // Command
 
 	// From the controller's broker to the others.
 	Describe Action = "describe" // the partitions that it leads, in the state of Version
 	Reach    Action = "reach"    // whether it can connect to Source with SourceID, and has certificates for Hosts
-	Inspect  Action = "inspect"  // whether its coordinators could read their topics
+	Inspect  Action = "inspect"  // whether its coordinators could read their topics, and would have the source's offsets
 	Suspects Action = "suspects" // the transactions that are open, or have ended within WithinMs
 	Name     Action = "name"     // the transactional ids of Producers
 )
@@ -68,6 +70,8 @@ type Order struct {
 	From      cluster.Offset         `json:"from,omitempty"`
 	WithinMs  int64                  `json:"within_ms,omitempty"`
 	Hosts     []string               `json:"hosts,omitempty"`
+	Command   int64                  `json:"command,omitempty"`
+	Replaces  *Lease                 `json:"replaces,omitempty"`
 	Producers []int64                `json:"producers,omitempty"`
 }
 
@@ -78,14 +82,17 @@ type Answer struct {
 	Waiting string `json:"waiting,omitempty"`
 	State   State  `json:"state"`
 
-	Status       *Status       `json:"status,omitempty"`
-	Review       *Review       `json:"review,omitempty"`
-	Loss         *Loss         `json:"loss,omitempty"`
-	Cuts         Cuts          `json:"cuts,omitempty"` // after a failover
-	Verified     *Verified     `json:"verified,omitempty"`
-	Partitions   []Partition   `json:"partitions,omitempty"`
-	Transactions []Transaction `json:"transactions,omitempty"`
-	Uncertified  []string      `json:"uncertified,omitempty"` // of Order.Hosts
+	Status       *Status           `json:"status,omitempty"`
+	Review       *Review           `json:"review,omitempty"`
+	Loss         *Loss             `json:"loss,omitempty"`
+	Cuts         Cuts              `json:"cuts,omitempty"` // after a failover
+	Inspected    *Inspected        `json:"inspected,omitempty"`
+	Lease        *Lease            `json:"lease,omitempty"` // after Hold, whoever has it
+	Verified     *Verified         `json:"verified,omitempty"`
+	Partitions   []Partition       `json:"partitions,omitempty"`
+	Transactions []Transaction     `json:"transactions,omitempty"`
+	Uncertified  []string          `json:"uncertified,omitempty"` // of Order.Hosts
+	Limits       map[string]string `json:"limits,omitempty"`      // after Reach: see BrokerLimits
 }
 
 // Review is the result of a check.
@@ -100,7 +107,16 @@ type Review struct {
 
 	Refusals  []string `json:"refusals"`  // prevent following
 	Obstacles []string `json:"obstacles"` // prevent a switch
-	Warnings  []string `json:"warnings"`
+	// Shortfalls are why the standby plainly cannot replace its source. They prevent a switch without --force.
+	Shortfalls []string `json:"shortfalls,omitempty"`
+	Warnings   []string `json:"warnings"`
+}
+
+// Inspected is the result of comparing the groups' offsets.
+type Inspected struct {
+	Difference string   `json:"difference,omitempty"`
+	Unknown    string   `json:"unknown,omitempty"` // why some could not be compared this time
+	Denied     []string `json:"denied,omitempty"`  // groups that the login may not describe
 }
 
 // Verified is the result of comparing a part of a partition.

@@ -124,6 +124,9 @@ type Note struct {
 	Young      bool            `json:"young,omitempty"` // the source had no such topic at CompleteMs
 	Stops      map[int32]Stop  `json:"stops,omitempty"`
 	Skipped    map[int32]int64 `json:"skipped,omitempty"` // offsets that the source deleted before they were copied
+	// Local and Replicas are the standby's own choices, which a new copy keeps.
+	Local    map[string]string `json:"local,omitempty"`
+	Replicas int               `json:"replicas,omitempty"`
 	// Cuts has, by partition, where the copy has ended in a failover. An entry never changes.
 	Cuts []cluster.Offset `json:"cuts,omitempty"`
 }

@@ -105,14 +105,14 @@ func (s *Status) LagSeconds(state *State, nowMs int64) float64 {
 
 // Obstacles returns why no waiting would complete the copy.
 func (s *Status) Obstacles() (obstacles []string) {
+	const choices = `"understudy standby --help" has the choices.`
 	for _, t := range s.Topics {
 		switch {
 		case t.Gone:
-			obstacles = append(obstacles, fmt.Sprintf(`The source does not list topic %s. If it was deleted there, run "understudy topic delete %[1]s" `+
-				"on the standby; otherwise let the source's login read it.", t.Name))
+			obstacles = append(obstacles, fmt.Sprintf("The source does not list topic %s, so only this cluster has its records. %s", t.Name, choices))
 		case len(t.Stopped) > 0:
-			obstacles = append(obstacles, fmt.Sprintf(`%d partitions of %s are stopped, such as %s. Save the records that you need, `+
-				`and run "understudy standby recopy %[2]s".`, len(t.Stopped), t.Name, t.Stopped[0]))
+			obstacles = append(obstacles, fmt.Sprintf("%d partitions of %s are stopped, such as %s. Some records may be only in this cluster. %s",
+				len(t.Stopped), t.Name, t.Stopped[0], choices))
 		}
 	}
 	return append(obstacles, s.Problems...)

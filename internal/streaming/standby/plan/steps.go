@@ -202,6 +202,11 @@ func (s *State) HasDone(order *Order) bool {
 	return s.Role == Active && s.Promotion > 0 && (switched || order.Action == Failover && s.Loss != nil)
 }
 
+// HasForgotten reports whether a standby, with a cluster id, has fenced its source in a switch that it does not know.
+func (s *State) HasForgotten(source *State, standby string) bool {
+	return s.Role.IsStandby() && source.Role == Fenced && source.FencedBy == standby && source.Fence > s.Switch
+}
+
 // WrongRole is the error of an order that does not fit the role.
 func (s *State) WrongRole() error {
 	switch {

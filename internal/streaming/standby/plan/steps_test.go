@@ -163,3 +163,25 @@ func TestEpochsLastForManySwitches(t *testing.T) {
 		epoch = epoch.Above(s.halt(&Survey{Highest: epoch.Above(s.Floor)}).Floor)
 	}
 }
+
+func TestALostLeaseDoesNotReturn(t *testing.T) {
+	var lease Lease
+	for i, step := range []struct {
+		order  Order
+		holder int64
+	}{
+		{Order{Action: Hold, Command: 1, Replaces: &Lease{}}, 1},
+		{Order{Action: Hold, Command: 2, Replaces: &Lease{}}, 1},
+		{Order{Action: Hold, Command: 1}, 1},
+		{Order{Action: Hold, Command: 2, Replaces: &Lease{1, 0}}, 1},
+		{Order{Action: Hold, Command: 2, Replaces: &Lease{1, 1}}, 2},
+		{Order{Action: Release, Command: 1}, 2},
+		{Order{Action: Release, Command: 2}, 0},
+		{Order{Action: Hold, Command: 1}, 0},
+	} {
+		lease = lease.After(&step.order)
+		if lease.Command != step.holder {
+			t.Fatalf("after step %d, the lease is %+v", i, lease)
+		}
+	}
+}

@@ -68,13 +68,17 @@ func (c *Cluster) describeConfigs(ctx context.Context, broker cluster.BrokerID, 
 	return response.(*kmsg.DescribeConfigsResponse).Resources, nil
 }
 
-// ClientAddresses returns a broker's advertised addresses, without those that the copy and the other brokers use.
-func (c *Cluster) ClientAddresses(ctx context.Context, view *View, broker cluster.BrokerID) (addresses []string, err error) {
+// BrokerSettings returns those that a broker shows.
+func (c *Cluster) BrokerSettings(ctx context.Context, broker cluster.BrokerID) (map[string]plan.Setting, error) {
 	resources, err := c.describeConfigs(ctx, broker, kmsg.ConfigResourceTypeBroker, []string{strconv.Itoa(int(broker))})
 	if err != nil || len(resources) == 0 {
 		return nil, err
 	}
-	settings, own := settingsOf(&resources[0]), view.Brokers[broker]
+	return settingsOf(&resources[0]), kerr.ErrorForCode(resources[0].ErrorCode)
+}
+
+// ClientAddresses returns a broker's advertised addresses, without the copy's own one and those that other brokers use.
+func ClientAddresses(settings map[string]plan.Setting, own cluster.Endpoint) (addresses []string) {
 	first := func(keys ...string) string {
 		for _, key := range keys {
 			if settings[key].Value != "" {
@@ -95,7 +99,7 @@ func (c *Cluster) ClientAddresses(ctx context.Context, view *View, broker cluste
 			addresses = append(addresses, address)
 		}
 	}
-	return addresses, kerr.ErrorForCode(resources[0].ErrorCode)
+	return addresses
 }
 
 // ACLs returns the entries for a kind of resources. A source without an authorizer has none, and is not secured.
@@ -172,16 +176,6 @@ func (c *Cluster) Credentials(ctx context.Context, view *View) (credentials []Cr
 func (c *Cluster) HasTokens(ctx context.Context, view *View) bool {
 	answer, err := c.Ask(ctx, view.Broker, &kmsg.DescribeDelegationTokenRequest{Version: 2})
 	return err == nil && answer.(*kmsg.DescribeDelegationTokenResponse).ErrorCode == 0
-}
-
-// Groups returns the groups that a broker coordinates.
-func (c *Cluster) Groups(ctx context.Context, broker cluster.BrokerID) ([]kmsg.ListGroupsResponseGroup, error) {
-	answer, err := c.Ask(ctx, broker, &kmsg.ListGroupsRequest{Version: 5})
-	if err != nil {
-		return nil, err
-	}
-	response := answer.(*kmsg.ListGroupsResponse)
-	return response.Groups, kerr.ErrorForCode(response.ErrorCode)
 }
 
 // ErrForeign is the answer to an order from Apache's broker, and from a version of understudy without standbys.
