@@ -60,6 +60,14 @@ func Role(ctx context.Context, client *Client) plan.Role {
 	return answer.State.Role
 }
 
+// CheckActive returns an error that names the role of a standby or a fenced cluster.
+func CheckActive(ctx context.Context, client *Client) error {
+	if role := Role(ctx, client); role != plan.Active {
+		return fmt.Errorf(`this cluster has the role %q, so it takes no writes, and serves no groups or transactions; see "understudy standby status"`, role)
+	}
+	return nil
+}
+
 // readStandby leaves Standby nil unless the controller's broker tells of a role other than active.
 func (s *ClusterState) readStandby(ctx context.Context, client *Client) {
 	if !s.Runs(s.Controller) || s.Unanswered[s.Controller] != nil {

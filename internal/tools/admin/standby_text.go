@@ -69,3 +69,34 @@ func RateText(rate int64) string {
 	}
 	return "at up to " + humanize.Bytes(uint64(rate)) + "/s"
 }
+
+// LagRow returns a topic's name, partitions, missing offsets, lag and remarks.
+func LagRow(status *plan.Status, t *plan.TopicStatus) []string {
+	lag, behind := SecondsText(status.AtMs-t.CompleteMs), fmt.Sprint(t.Behind)
+	if t.CompleteMs == 0 {
+		lag = "-"
+	}
+	if t.Unmeasured > 0 && t.Behind == 0 {
+		behind = "-"
+	}
+	return []string{t.Name, fmt.Sprint(t.Partitions), behind, lag, strings.Join(Remarks(t), "; ")}
+}
+
+// Remarks says what is unusual about a topic.
+func Remarks(t *plan.TopicStatus) (remarks []string) {
+	add := func(applies bool, format string, values ...any) {
+		if applies {
+			remarks = append(remarks, fmt.Sprintf(format, values...))
+		}
+	}
+	add(t.Gone, "gone at the source")
+	add(t.CompleteMs == 0 && !t.Gone, "first copy: %s", ProgressText(t))
+	add(t.Throttled, "slowed by the source's quota for the client %s", plan.ClientID)
+	add(len(t.Stopped) > 0, "%d stopped", len(t.Stopped))
+	if len(t.Failing) > 0 {
+		add(true, "%d failing, such as %s", len(t.Failing), t.Failing[0])
+	}
+	add(t.Skipped > 0, "%d offsets were deleted at the source before they were copied", t.Skipped)
+	add(t.Uncompared > 0, "%d continued with no batch left to compare", t.Uncompared)
+	return remarks
+}

@@ -46,7 +46,7 @@ host in $COORDINATOR_HOST and its port for clients in $COORDINATOR_PORT:
 				if err := checkVariables(variables); err != nil {
 					return err
 				}
-				return runInShell(ctx, cmd.ErrOrStderr(), command, variables...)
+				return runInShell(ctx, cmd.ErrOrStderr(), command, leaveRunning, variables...)
 			}
 			if ensemble {
 				return t.rollEnsemble(cmd, r.pace, run)

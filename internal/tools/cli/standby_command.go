@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"math"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -25,7 +27,10 @@ func standbyCommand() *cobra.Command {
 		Use:   "standby",
 		Short: "Follow another cluster with the same offsets, and take over from it",
 		Long: `--cluster always names the standby. A SOURCE is HOST:PORT,HOST:PORT, or a file with client properties for TLS and logins.
-The standby's brokers read that file, so each needs it at the same path.`,
+The standby's brokers read that file, so each needs it at the same path.
+
+A topic that is stopped, or gone at the source, may have records that only the standby has. "failover" opens the standby with
+them, and "understudy consume" saves them. "recopy" gives them up, and for a topic that is gone, "understudy topic delete".`,
 	}
 	t.register(cmd)
 	cmd.PersistentFlags().DurationVar(&t.limit, "timeout", time.Minute, "how long each step may take")
@@ -49,6 +54,9 @@ type standby struct {
 	*session
 	pace
 	in io.Reader
+
+	command     int64 // of the plan.Lease that it holds, or 0
+	leasedUntil atomic.Pointer[time.Time]
 }
 
 var awaitOrders = kgo.RequestTimeoutOverhead(admin.OrderTimeout)
@@ -56,7 +64,7 @@ var awaitOrders = kgo.RequestTimeoutOverhead(admin.OrderTimeout)
 func (t *standbyTarget) do(work func(s *standby, ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		return t.with(cmd, []kgo.Opt{awaitOrders}, func(ctx context.Context, s *session) error {
-			return work(&standby{s, pace{limit: t.limit, progress: s.err}, cmd.InOrStdin()}, ctx, args)
+			return work(&standby{session: s, pace: pace{limit: t.limit, progress: s.err}, in: cmd.InOrStdin()}, ctx, args)
 		})
 	}
 }
@@ -114,6 +122,8 @@ func (s *standby) check(ctx context.Context, args []string) (err error) {
 		return errCannotSwitch
 	case answer.Status == nil:
 		s.say("This cluster can follow it.")
+	case len(r.Shortfalls) > 0:
+		return errCannotSwitch
 	default:
 		s.say("Nothing prevents a switch. %s", admin.LagText(answer.Status))
 	}
@@ -139,6 +149,7 @@ func (s *standby) showReview(r *plan.Review) {
 	}
 	s.sayEach("Prevents following: ", r.Refusals)
 	s.sayEach("Prevents a switch: ", r.Obstacles)
+	s.sayEach("Prevents a switch without --force: ", r.Shortfalls)
 	s.sayEach("Warning: ", r.Warnings)
 }
 
@@ -151,6 +162,7 @@ func (s *standby) sayEach(prefix string, sentences []string) {
 
 func followCommand(t *standbyTarget) *cobra.Command {
 	var rate string
+	var yes bool
 	order := &plan.Order{Action: plan.Follow}
 	cmd := &cobra.Command{
 		Use: "follow SOURCE", Short: "Make this cluster a standby, or change its source's address or its rate", Args: cobra.ExactArgs(1),
@@ -166,12 +178,33 @@ func followCommand(t *standbyTarget) *cobra.Command {
 		if order.Source, err = sourceOf(args[0]); err != nil {
 			return err
 		}
+		if order.Force && !yes && s.atTerminal() {
+			if err := s.confirmClosing(ctx, order.Source); err != nil {
+				return err
+			}
+		}
 		return s.follow(ctx, order)
 	})
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	cmd.Flags().StringVar(&rate, "rate", "100MB", "bytes per second from the source, for all brokers together; 0: no limit")
 	cmd.Flags().BoolVar(&order.Force, "force", false, "also if this cluster is active, as the former source is after a failover")
 	return cmd
 }
+
+// atTerminal reports whether a person can see a question, and answer it.
+func (s *standby) atTerminal() bool { return tools.IsTerminal(s.in) && tools.IsTerminal(s.err) }
+
+// confirmClosing asks before an active cluster becomes a standby.
+func (s *standby) confirmClosing(ctx context.Context, source string) error {
+	answer, err := s.order(ctx, &plan.Order{Action: plan.Check, Source: source})
+	if err != nil || answer.State.Role != plan.Active || len(answer.Review.Refusals) > 0 {
+		return err
+	}
+	return s.confirm(ctx, false, fmt.Sprintf("The cluster at %s is active. It will refuse all writes and groups, and follow %s (%s). "+
+		"Its topics get that cluster's settings and log starts; those whose records differ stop.", s.seeds(), source, tools.Printable(answer.Review.SourceID)))
+}
+
+func (s *standby) seeds() string { return cmp.Or(s.to.Servers, s.to.Profile) }
 
 func (s *standby) follow(ctx context.Context, order *plan.Order) error {
 	answer, err := s.order(ctx, order)
@@ -244,13 +277,19 @@ func (s *standby) recopy(ctx context.Context, names []string, yes bool) error {
 	if err := s.confirm(ctx, yes, "This deletes on the standby: "+strings.Join(names, ", ")+". Records that the source lacks are then lost."); err != nil {
 		return err
 	}
-	if answer, err = s.order(ctx, &plan.Order{Action: plan.ShowState}); err != nil || answer.State.Role != plan.Following {
-		return errors.Join(errors.New("the cluster may no longer follow, so nothing was deleted"), err)
-	}
-	for _, d := range deletions {
-		if err := d.Begin(ctx, s.Client); err != nil {
-			return aboutTopic(d.Name, err)
+	err = s.alone(ctx, func() error {
+		if answer, err := s.order(ctx, &plan.Order{Action: plan.ShowState}); err != nil || answer.State.Role != plan.Following {
+			return errors.Join(errors.New("the cluster may no longer follow, so nothing was deleted"), err)
 		}
+		for _, d := range deletions {
+			if err := d.Begin(ctx, s.Client); err != nil {
+				return aboutTopic(d.Name, err)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	return s.done(map[string][]string{"recopied": names}, `Copying again: %s. "understudy standby status" shows how far it is.`, strings.Join(names, ", "))
 }
@@ -284,12 +323,7 @@ has not opened.`,
 }
 
 // checkActive refuses what would wait for ever, or find nothing, in a standby or a fenced cluster.
-func (s *session) checkActive(ctx context.Context) error {
-	if role := admin.Role(ctx, s.Client); role != plan.Active {
-		return fmt.Errorf(`this cluster has the role %q, so it takes no writes, and serves no groups; see "understudy standby status"`, role)
-	}
-	return nil
-}
+func (s *session) checkActive(ctx context.Context) error { return admin.CheckActive(ctx, s.Client) }
 
 // onActive is do for the commands that need checkActive.
 func (t *target) onActive(work func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {

@@ -55,37 +55,12 @@ func (s *standby) showLags(status *plan.Status, shown func(*plan.TopicStatus) bo
 	var rows [][]string
 	for i := range status.Topics {
 		if t := &status.Topics[i]; shown(t) {
-			lag, behind := admin.SecondsText(status.AtMs-t.CompleteMs), fmt.Sprint(t.Behind)
-			if t.CompleteMs == 0 {
-				lag = "-"
-			}
-			if t.Unmeasured > 0 && t.Behind == 0 {
-				behind = "-"
-			}
-			rows = append(rows, []string{t.Name, fmt.Sprint(t.Partitions), behind, lag, strings.Join(remarksOn(t), "; ")})
+			rows = append(rows, admin.LagRow(status, t))
 		}
 	}
 	if len(rows) > 0 && !s.json {
 		table(s.out, strings.Fields("TOPIC PARTITIONS BEHIND LAG REMARKS"), rows)
 	}
-}
-
-func remarksOn(t *plan.TopicStatus) (remarks []string) {
-	add := func(applies bool, format string, values ...any) {
-		if applies {
-			remarks = append(remarks, fmt.Sprintf(format, values...))
-		}
-	}
-	add(t.Gone, "gone at the source")
-	add(t.CompleteMs == 0 && !t.Gone, "first copy: %s", admin.ProgressText(t))
-	add(t.Throttled, "slowed by the source's quota for the client %s", plan.ClientID)
-	add(len(t.Stopped) > 0, "%d stopped", len(t.Stopped))
-	if len(t.Failing) > 0 {
-		add(true, "%d failing, such as %s", len(t.Failing), t.Failing[0])
-	}
-	add(t.Skipped > 0, "%d offsets were deleted at the source before they were copied", t.Skipped)
-	add(t.Uncompared > 0, "%d continued with no batch left to compare", t.Uncompared)
-	return remarks
 }
 
 // chooseTopics checks the names, or without any returns the topics that fit. It leaves out those that the source lacks.
@@ -141,7 +116,7 @@ func (s *standby) verify(ctx context.Context, names []string) error {
 	}
 	if differing > 0 {
 		return errors.Join(fmt.Errorf("%d partition%s with differences", differing, admin.Plural(differing)),
-			s.done(results, `"understudy standby recopy TOPIC" replaces a topic with the source's.`))
+			s.done(results, `Some records may be only in this cluster. "understudy standby --help" has the choices.`))
 	}
 	return s.done(results, "No differences in %d records. %s", records, admin.LagText(answer.Status))
 }

@@ -26,12 +26,12 @@ func switchCommand(t *standbyTarget) *cobra.Command {
     understudy standby switch --fence './close-clients-port' --undo './open-clients-port' --redirect './move-addresses'
 
 An understudy source fences itself. Each command runs once, in sh, and must be safe to repeat. If the standby does not open
-within --timeout, or you interrupt, the fence is lifted. If this command is killed, run it again.`,
+within --timeout, or you interrupt, the fence is lifted. If this command is killed, run it again. At a terminal, it asks first.`,
 		RunE: t.do(func(s *standby, ctx context.Context, _ []string) error {
 			ctx, stop := signal.NotifyContext(ctx, tools.StopSignals()...)
 			defer stop()
 			if w.standby = s; cancel {
-				return w.cancel(ctx)
+				return w.alone(ctx, func() error { return w.cancel(ctx) })
 			}
 			if (w.fence == "") != (w.undo == "") {
 				return errors.New("give both --fence and --undo")
@@ -45,6 +45,10 @@ within --timeout, or you interrupt, the fence is lifted. If this command is kill
 	cmd.Flags().StringSliceVar(&w.clients, "clients", nil,
 		`the addresses that must not answer after the fence, or "none"; by default those of the source's listeners that neither its brokers nor the standby use`)
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "end a switch that was killed, and run --undo")
+	cmd.Flags().BoolVar(&w.dry, "dry-run", false, "only check, and show the plan")
+	cmd.Flags().BoolVar(&w.yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&w.force, "force", false, "also if the standby plainly cannot replace its source")
+	cmd.MarkFlagsMutuallyExclusive("cancel", "dry-run")
 	return cmd
 }
 
@@ -53,6 +57,7 @@ type switching struct {
 	*standby
 	fence, undo, redirect string
 	clients               []string
+	dry, yes, force       bool
 }
 
 func (w *switching) run(ctx context.Context) error {
@@ -67,14 +72,43 @@ func (w *switching) run(ctx context.Context) error {
 		return answer.State.WrongRole()
 	}
 	resumed := answer.State.Switching
-	selfFence, err := w.prepare(ctx, resumed)
-	if err == nil {
-		answer, err = w.order(ctx, &plan.Order{Action: plan.Begin, SelfFence: selfFence})
+	review, err := w.prepare(ctx, resumed)
+	switch {
+	case err != nil:
+	case w.dry:
+		return w.done(review, "%s\nNothing was changed.", w.planText(&answer.State, review))
+	case !w.yes && w.atTerminal():
+		err = w.confirm(ctx, false, w.planText(&answer.State, review))
 	}
 	if err != nil && resumed {
 		return fmt.Errorf("%w; an earlier switch may have left the source fenced, and --cancel with --undo lifts that", err)
 	} else if err != nil {
 		return err
+	}
+	var took time.Duration
+	if err := w.alone(ctx, func() (err error) { answer, took, err = w.open(ctx, review.SelfFence); return err }); err != nil {
+		return err
+	}
+	return w.conclude(ctx, &answer.State, fmt.Sprintf("This cluster has taken over, %.1f s after the fence.", took.Seconds()))
+}
+
+func (w *switching) planText(state *plan.State, review *plan.Review) string {
+	fence, redirect := "--fence closes the source", "--redirect leads the clients to it"
+	if review.SelfFence {
+		fence = "The source fences itself, also beyond a restart"
+	}
+	if w.redirect == "" {
+		redirect = "Clients wait until you lead them to it"
+	}
+	return fmt.Sprintf("1. %s: the cluster at %s, with %d broker%s, then serves no client.\n2. The standby at %s copies the rest, and opens.\n3. %s.",
+		fence, tools.Printable(state.Source), review.Brokers, admin.Plural(review.Brokers), w.seeds(), redirect)
+}
+
+// open fences the source, and opens the standby or lifts the fence. It returns the time since the fence.
+func (w *switching) open(ctx context.Context, selfFence bool) (*plan.Answer, time.Duration, error) {
+	answer, err := w.order(ctx, &plan.Order{Action: plan.Begin, SelfFence: selfFence})
+	if err != nil {
+		return nil, 0, err
 	}
 	began, advance := time.Now(), &plan.Order{Action: plan.Advance, Switch: answer.State.Switch}
 	if err = w.closeSource(ctx); err == nil {
@@ -84,48 +118,50 @@ func (w *switching) run(ctx context.Context) error {
 	if err != nil {
 		var failed error
 		if answer, failed = w.giveUp(context.WithoutCancel(ctx), advance.Switch); !answer.State.HasDone(advance) {
-			return errors.Join(fmt.Errorf("the switch has failed: %w", err), failed)
+			return nil, 0, errors.Join(fmt.Errorf("the switch has failed: %w", err), failed)
 		}
 	}
-	return w.conclude(ctx, &answer.State, fmt.Sprintf("This cluster has taken over, %.1f s after the fence.", time.Since(began).Seconds()))
+	return answer, time.Since(began), nil
 }
 
-// prepare returns whether the source fences itself.
-func (w *switching) prepare(ctx context.Context, resumed bool) (bool, error) {
+// prepare checks the standby, and chooses where to test the fence.
+func (w *switching) prepare(ctx context.Context, resumed bool) (*plan.Review, error) {
 	answer, err := w.order(ctx, &plan.Order{Action: plan.Check})
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	review := answer.Review
 	w.showReview(review)
 	switch {
 	case len(review.Refusals)+len(review.Obstacles) > 0:
-		return false, fmt.Errorf("the switch is refused: %s", tools.Printable(slices.Concat(review.Refusals, review.Obstacles)[0]))
+		return nil, fmt.Errorf("the switch is refused: %s", tools.Printable(slices.Concat(review.Refusals, review.Obstacles)[0]))
+	case len(review.Shortfalls) > 0 && !w.force && !resumed:
+		return nil, fmt.Errorf("the switch is refused without --force: %s", tools.Printable(review.Shortfalls[0]))
 	case review.SelfFence:
 		w.clients = nil
-		return true, nil
+		return review, nil
 	case w.fence == "":
-		return false, errors.New("the source cannot fence itself: give --fence and --undo")
+		return nil, errors.New("the source cannot fence itself: give --fence and --undo")
 	case slices.Equal(w.clients, []string{"none"}):
 		w.clients = nil
-		return false, nil
+		return review, nil
 	case len(w.clients) == 0:
 		w.clients = review.Clients
 	}
 	if len(w.clients) == 0 {
-		return false, errors.New(`the source has no listener only for clients, so the fence cannot be tested: give their addresses with --clients, or "none"`)
+		return nil, errors.New(`the source has no listener only for clients, so the fence cannot be tested: give their addresses with --clients, or "none"`)
 	}
 	open := admin.DialLines(w.clients).Answering()
 	if silent := slices.DeleteFunc(slices.Clone(w.clients), func(a string) bool { return slices.Contains(open, a) }); len(silent) > 0 && !resumed {
 		w.note("WARN: the fence cannot be tested at %s, which does not answer this machine even now", admin.Some(silent))
 	}
-	return false, nil
+	return review, nil
 }
 
 func (w *switching) closeSource(ctx context.Context) error {
 	earlier := admin.DialLines(w.clients)
 	defer earlier.Close()
-	if err := w.execute(ctx, "--fence", w.fence); err != nil {
+	if err := w.execute(ctx, "--fence", w.fence, awaitOrEnd); err != nil {
 		return err
 	}
 	err := w.poll(ctx, 0, func() string {
@@ -146,7 +182,7 @@ func (w *switching) giveUp(ctx context.Context, number int64) (*plan.Answer, err
 	if err != nil {
 		return answer, fmt.Errorf("the source stays as it is, and may be fenced: %w. Run this command again, or with --cancel", err)
 	}
-	if err := w.execute(ctx, "--undo", w.undo); err != nil {
+	if err := w.execute(ctx, "--undo", w.undo, awaitOrLeave); err != nil {
 		return answer, fmt.Errorf("the standby follows again, but the source may be fenced: %w", err)
 	}
 	if w.undo == "" && !answer.State.SelfFence {
@@ -172,7 +208,7 @@ func (w *switching) cancel(ctx context.Context) error {
 }
 
 func (w *switching) conclude(ctx context.Context, state *plan.State, sentence string) error {
-	if err := w.execute(context.WithoutCancel(ctx), "--redirect", w.redirect); err != nil {
+	if err := w.execute(context.WithoutCancel(ctx), "--redirect", w.redirect, leaveRunning); err != nil {
 		return fmt.Errorf("this cluster has taken over, but clients may not reach it: %w. Keep the source fenced, and run this command again", err)
 	}
 	if w.redirect == "" {
@@ -182,13 +218,13 @@ func (w *switching) conclude(ctx context.Context, state *plan.State, sentence st
 }
 
 // execute runs an operator's command, if there is one.
-func (s *standby) execute(ctx context.Context, flag, command string) error {
-	if command == "" {
+func (w *switching) execute(ctx context.Context, flag, command string, rest leftovers) error {
+	if command == "" || w.dry {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.limit)
+	ctx, cancel := context.WithTimeout(ctx, w.limit)
 	defer cancel()
-	if err := runInShell(ctx, os.Stderr, command); err != nil {
+	if err := w.whileLeased(ctx, func(ctx context.Context) error { return runInShell(ctx, os.Stderr, command, rest) }); err != nil {
 		return fmt.Errorf("the command of %s has failed: %w", flag, err) // its text may have a password
 	}
 	return nil
@@ -214,19 +250,25 @@ func (s *standby) failover(ctx context.Context, yes bool) error {
 	}
 	if answer.State.Loss == nil {
 		status := answer.Status
-		s.showLags(status, func(t *plan.TopicStatus) bool { return t.Behind > 0 || len(remarksOn(t)) > 0 })
+		s.showLags(status, func(t *plan.TopicStatus) bool { return t.Behind > 0 || len(admin.Remarks(t)) > 0 })
 		s.sayEach("Problem: ", status.Obstacles())
 		s.showLoss(answer.Loss)
 		consequence := "A failover cannot be undone."
 		if len(status.Obstacles()) == 0 {
-			consequence += ` The source seems to run, and stays open; "understudy standby switch" would lose nothing.`
+			consequence += ` The source seems to run, and stays open; "understudy standby switch" would close it, and lose nothing.`
 		}
 		if err := s.confirm(ctx, yes, consequence); err != nil {
 			return err
 		}
 	}
-	if answer, err = s.order(ctx, order); err != nil {
-		return fmt.Errorf("%w; the failover may have begun, and this command continues it", err)
+	err = s.alone(ctx, func() error {
+		if answer, err = s.order(ctx, order); err != nil {
+			return fmt.Errorf("%w; the failover may have begun, and this command continues it", err)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	s.say("This cluster has taken over. Lead the clients to it, and restart those with transactions.")
 	s.showLoss(answer.State.Loss)

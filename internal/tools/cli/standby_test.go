@@ -20,6 +20,9 @@ import (
 	"understudy"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/registry"
+	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/tools/admin"
 )
 
@@ -292,9 +295,11 @@ func TestStandbyKeepsWhatItsSourceLoses(t *testing.T) {
 	standby.expectCommitted("replaced", "0=old")
 
 	standby.expect("topic delete deleted", " ok$")
+	standby.expect("config set topic/replaced local.retention.bytes=123456789", " ok$")
 	standby.expect("standby recopy --yes", "Copying again: replaced")
 	standby.awaitRecordsOf(source)
 	standby.expectCommitted("replaced", "0=new", "1=newer")
+	standby.expect("config show topic/replaced", "local.retention.bytes dynamic topic 123456789")
 	standby.await("standby check", "Nothing prevents a switch")
 }
 
@@ -320,18 +325,19 @@ func TestFollowRefusesMistakes(t *testing.T) {
 	source.topic("theirs", 1, []int32{1})
 	standby.topic("ours", 1, []int32{1})
 	for line, want := range map[string]string{
-		"follow " + standby.address():                "The source has the id of this cluster",
-		"follow " + source.address():                 "This cluster has topics of its own: ours",
-		"follow " + source.ZooKeeper():               "cannot read the source",
-		"follow /no/such/file":                       "/no/such/file: no such file",
-		"follow admin:secret@" + source.address():    "^error: give the source as HOST:PORT, or as a file with client properties; a login belongs into that file$",
-		"follow --rate fast " + source.address():     "--rate fast: give bytes per second",
-		"switch":                                     "this cluster is active, and no standby",
-		"failover --yes":                             "this cluster is active, and no standby",
-		"verify":                                     "this cluster is active, and no standby",
-		"recopy --yes ours":                          "this cluster is active, and no standby",
-		"unfence --yes":                              "this cluster is not fenced",
-		"follow " + standby.file("client.id=nobody"): "add the addresses of brokers",
+		"follow " + standby.address():                        "The source has the id of this cluster",
+		"follow " + source.address():                         "This cluster has topics of its own: ours",
+		"follow " + source.ZooKeeper():                       "cannot read the source",
+		"follow /no/such/file":                               "/no/such/file: no such file",
+		"follow admin:secret@" + source.address():            "^error: give the source as HOST:PORT, or as a file with client properties; a login belongs into that file$",
+		"follow " + standby.file(strings.Repeat("x", 2<<20)): "is larger than 1 MiB",
+		"follow --rate fast " + source.address():             "--rate fast: give bytes per second",
+		"switch":                                             "this cluster is active, and no standby",
+		"failover --yes":                                     "this cluster is active, and no standby",
+		"verify":                                             "this cluster is active, and no standby",
+		"recopy --yes ours":                                  "this cluster is active, and no standby",
+		"unfence --yes":                                      "this cluster is not fenced",
+		"follow " + standby.file("client.id=nobody"):         "add the addresses of brokers",
 	} {
 		standby.expect("standby "+line, want)
 	}
@@ -381,10 +387,71 @@ func TestStandbyNamesItsRightsAndFollowsACLs(t *testing.T) {
 	standby.expect("standby switch --fence true --undo true --timeout 200ms --clients "+source.Kafka()[0], "the fence has left open")
 	standby.expect("standby switch --fence true --undo true --clients "+acceptsFour(t), "the fence stops only new connections")
 
-	_, err := source.client.DeleteACLs(t.Context(), passing)
+	denial := kadm.NewACLs().Deny("User:alice").DenyHosts().Topics("pay").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpAll)
+	_, err := source.client.CreateACLs(t.Context(), denial)
+	source.must(err)
+	standby.await("standby status", "Topics may be missing.* --resource-pattern-type prefixed --topic 'pay'")
+	_, err = source.client.DeleteACLs(t.Context(), denial)
+	source.must(err)
+
+	_, err = source.client.DeleteACLs(t.Context(), passing)
 	source.must(err)
 	standby.await("standby switch --fence true --undo true --clients none", "has taken over.* ok$")
 	standby.expect("znode get /kafka-acl/Topic/orders", `"acls":\[\{"principal":"User:local"[^}]*\}\]`)
+}
+
+func TestSwitchNeedsForceForALesserStandby(t *testing.T) {
+	longtest.Slow(t)
+	source, standby := newSite(t, 2, "offsets.retention.minutes=525600", "transaction.max.timeout.ms=3600000"), newSite(t, 1)
+	source.topic("orders", 1, []int32{1, 2})
+	standby.follow(source, "")
+	standby.expect("standby check", "only one broker.* offsets.retention.minutes is 525600 .* transaction.max.timeout.ms is 3600000 .* error: ")
+	standby.expect("standby switch", "error: the switch is refused without --force")
+	standby.expect("standby switch --force --dry-run", "The source fences itself.* Nothing was changed. ok$")
+	source.write(source.application(), "orders", "still")
+	standby.expect("standby switch --force", "has taken over.* ok$")
+	standby.expect("standby switch --dry-run --redirect false", "has taken over already.* ok$")
+}
+
+func TestOneCommandRunsAtATime(t *testing.T) {
+	longtest.Slow(t)
+	source, second := newSite(t, 1), newSite(t, 1)
+	source.topic("orders", 1, []int32{1})
+	second.follow(source, "")
+	client, err := admin.Connection{Servers: second.address()}.Connect(t.Output())
+	second.must(err)
+	defer client.Close()
+	first := &standby{session: &session{Client: client, err: t.Output()}, pace: pace{limit: time.Minute, progress: t.Output()}}
+	second.must(first.alone(t.Context(), func() error {
+		for _, line := range []string{"switch", "switch --cancel", "failover --yes", "recopy --yes orders"} {
+			second.expect("standby "+line, "error: another .* is changing this cluster")
+		}
+		return nil
+	}))
+	_, err = first.order(t.Context(), &plan.Order{Action: plan.Hold, Command: 1, Replaces: &plan.Lease{}}) // of a command that is then killed
+	second.must(err)
+	second.expect("standby switch", "an earlier command may still run.* ok$")
+}
+
+func TestARestoredEnsembleUndoesNoSwitch(t *testing.T) {
+	longtest.Slow(t)
+	source, standby := newSite(t, 1), newSite(t, 1)
+	source.topic("orders", 1, []int32{1})
+	standby.follow(source, "")
+	ensemble, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: standby.ZooKeeper()})
+	standby.must(err)
+	defer ensemble.Close()
+	backup := ensemble.Do(t.Context(), zkclient.GetData(registry.PathStandby, false))
+	standby.expect("standby switch", " ok$")
+	standby.write(standby.application(), "orders", "only here")
+
+	standby.must(errors.Join(backup.Err, ensemble.Do(t.Context(), zkclient.SetData(registry.PathStandby, backup.Data, -1)).Err))
+	standby.await("standby recopy --yes orders", "ensemble has forgotten.* nothing was deleted")
+	standby.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 1})
+	standby.expect("standby status", "This cluster is active. It has taken over")
+	if offset := standby.write(standby.application(), "orders", "next"); offset != 2 {
+		t.Errorf("the next record has the offset %d", offset)
+	}
 }
 
 func TestFollowAtAStartUndoesNoSwitch(t *testing.T) {

@@ -214,7 +214,7 @@ func (t *takeover) execute(ctx context.Context, command string) error {
 	defer cancel()
 	return t.onAll(func(address string) error {
 		host, port, _ := net.SplitHostPort(address) // it was reached
-		if err := runInShell(ctx, os.Stderr, command, "COORDINATOR_HOST="+host, "COORDINATOR_PORT="+port); err != nil {
+		if err := runInShell(ctx, os.Stderr, command, leaveRunning, "COORDINATOR_HOST="+host, "COORDINATOR_PORT="+port); err != nil {
 			return fmt.Errorf("%s: %w", command, err)
 		}
 		return nil

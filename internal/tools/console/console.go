@@ -26,6 +26,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/web"
 	"understudy/internal/security/keystore"
+	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/schemaregistry"
 )
@@ -128,6 +129,7 @@ type page struct {
 	MayLogIn  bool   // the cluster has users
 	Changes   bool
 	Headline  *headline // nil: not known
+	Closed    plan.Role // "": the cluster is active
 	Body      any
 }
 
@@ -163,6 +165,7 @@ func (c *console) routes(mux *http.ServeMux) {
 		"GET /brokers":                 {"brokers", showBrokers, clusterPart, []part{healthPart}},
 		"GET /brokers/{broker}":        {"broker", showBroker, clusterPart, []part{healthPart}},
 		"GET /acls":                    {"acls", showACLs, brokersPart, nil},
+		"GET /standby":                 {"standby", showStandby, brokersPart, nil},
 		"GET /elections":               {"elections", showElections, clusterPart, nil},
 		"GET /znodes/{path...}":        {"znodes", showZnode, noPart, nil},
 	} {
@@ -198,6 +201,7 @@ func (c *console) serve(kind pageKind) http.HandlerFunc {
 			c.fail(w, r, viewer, err)
 			return
 		}
+		p.Closed = closedRole(ctx, s, viewer, p.Section)
 		p.Headline, p.Notice = s.headline(), notices[r.URL.Query().Get("done")]
 		c.write(w, http.StatusOK, shown, viewer, p)
 		// The long readings begin after the page, so that they do not delay it. A later page has their results.

@@ -21,5 +21,8 @@ func TestOverviewShowsAStandbysLag(t *testing.T) {
 		}
 		role = answer.State.Role
 	}
-	standby.reader(Config{}).Sees("/", "This cluster follows", "It lags by")
+	reader := standby.reader(Config{})
+	reader.Sees("/", "This cluster follows", "It lags by")
+	reader.Sees("/standby", "It lags by", "orders")
+	reader.Sees("/groups", "This cluster is a standby", "appear when this cluster is active")
 }

@@ -100,6 +100,7 @@ func runConsumer(ctx context.Context, terminal Terminal, args *arguments) error 
 		return err
 	}
 	defer client.Close()
+	warnOfRole(ctx, terminal, client)
 	count, err := PrintRecords(ctx, terminal, client.Requests, at, printer, args.number("max-messages", -1), time.Duration(args.number("timeout-ms", -1))*time.Millisecond)
 	if errors.Is(err, ErrIdle) {
 		fmt.Fprintln(terminal.Err, "Error processing message, terminating consumer process:", err)

@@ -78,6 +78,7 @@ func runConsumerPerformance(ctx context.Context, terminal Terminal, args *argume
 		return err
 	}
 	defer client.Close()
+	warnOfRole(ctx, terminal, client)
 	if !args.has("hide-header") {
 		first := "start.time, end.time"
 		if m.detailed {

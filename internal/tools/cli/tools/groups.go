@@ -160,6 +160,7 @@ func runGroups(ctx context.Context, terminal Terminal, args *arguments) error {
 		return err
 	}
 	defer retry.close()
+	warnOfRole(ctx, terminal, retry.client)
 	if args.has("list") {
 		return toolListsGroups(ctx, terminal, args, retry.client)
 	}

@@ -78,6 +78,7 @@ func runProducer(ctx context.Context, terminal Terminal, args *arguments) error 
 		return err
 	}
 	defer client.Close()
+	warnOfRole(ctx, terminal, client)
 	_, err = ProduceLines(ctx, terminal, reader, client.Requests, args.has("sync"))
 	return err
 }

@@ -68,6 +68,7 @@ func runProducerPerformance(ctx context.Context, terminal Terminal, args *argume
 		return err
 	}
 	defer client.Close()
+	warnOfRole(ctx, terminal, client)
 	began := time.Now()
 	stats := &latencies{out: terminal.Out, began: began, window: latencyWindow{began: began}}
 	failures := 0

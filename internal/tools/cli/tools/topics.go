@@ -10,11 +10,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/process/profile"
 	"understudy/internal/tools/admin"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 const movedToConfigs = "use kafka-configs --alter --entity-type topics --entity-name TOPIC"
@@ -157,6 +158,15 @@ func connectTool(terminal Terminal, args *arguments, file string) (*admin.Client
 		return nil, err
 	}
 	return admin.Connection{Servers: args.text("bootstrap-server"), Properties: properties}.Connect(terminal.Err)
+}
+
+// warnOfRole is for the tools that would wait, or find nothing, in a standby or a fenced cluster.
+func warnOfRole(ctx context.Context, terminal Terminal, client *admin.Client) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if err := admin.CheckActive(ctx, client); err != nil {
+		fmt.Fprintln(terminal.Err, "WARN:", err)
+	}
 }
 
 func toolCreatesTopic(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client) error {

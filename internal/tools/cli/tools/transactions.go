@@ -79,6 +79,7 @@ func runTransactions(ctx context.Context, terminal Terminal, args *arguments) er
 		return err
 	}
 	defer client.Close()
+	warnOfRole(ctx, terminal, client)
 	return command.run(ctx, terminal, of, client)
 }
 
