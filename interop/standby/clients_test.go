@@ -75,14 +75,12 @@ func startClients(t *testing.T, c scenario, servers []string) *audience {
 		jars := foreign.ClassPath(t, set)
 		return []string{
 			"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dlog4j.configuration=file:" + filepath.Join(jars, "../../log4j.properties"),
-			"-Dguarantee=" + guarantee, "-Dstate=" + t.TempDir(), fmt.Sprint("-Dreplicas=", c.brokers), "-cp", classes + string(os.PathListSeparator) + jars, "Clients",
+			"-Dguarantee=" + guarantee, "-Dstate=" + t.TempDir(), fmt.Sprint("-Dreplicas=", c.brokers), fmt.Sprint("-Dfailover=", c.failover),
+			"-cp", classes + string(os.PathListSeparator) + jars, "Clients",
 		}
 	}
 	a.startProgram("java"+oldJava, java(foreign.Streams.At(oldJava)), roles...)
-	if !c.failover { // which promises nothing for them
-		roles = append(roles, "streams")
-	}
-	a.startProgram("java"+newJava, java(foreign.Streams.At(newJava)), roles...)
+	a.startProgram("java"+newJava, java(foreign.Streams.At(newJava)), append(roles, "streams")...)
 	return a
 }
 

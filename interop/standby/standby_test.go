@@ -63,6 +63,8 @@ func TestStandby(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			longtest.Require(t)
 			s := setUp(t, c)
+			s.clients = startClients(t, c, s.Clients.Addrs())
+			s.clients.awaitEvent("begun", "held")
 			s.follow()
 			if c.failover {
 				s.failOver()
@@ -122,8 +124,6 @@ func setUp(t *testing.T, c scenario) *stage {
 	s.settle()
 	harness.CreateTopics(t, s.admin(s.Source), partitions, int16(c.brokers), nil, "plain", "atomic", "held", "counts")
 	s.settle()
-	s.clients = startClients(t, c, s.Clients.Addrs())
-	s.clients.awaitEvent("begun", "held")
 	return s
 }
 

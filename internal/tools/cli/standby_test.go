@@ -21,6 +21,8 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/group/records"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/tools/admin"
@@ -411,6 +413,27 @@ func TestSwitchNeedsForceForALesserStandby(t *testing.T) {
 	source.write(source.application(), "orders", "still")
 	standby.expect("standby switch --force", "has taken over.* ok$")
 	standby.expect("standby switch --dry-run --redirect false", "has taken over already.* ok$")
+}
+
+func TestStandbyComparesGroupsWithItsSource(t *testing.T) {
+	longtest.Slow(t)
+	source, standby, spare := newSite(t, 1, "offsets.topic.num.partitions=2"), newSite(t, 1), newSite(t, 1)
+	source.topic("orders", 9, []int32{1})
+	source.commit("billing", "orders", 4)
+	standby.follow(source, "")
+	standby.await("standby check", `partitions\. Nothing prevents a switch`)
+	bypassCoordinator := func(partition int32, at time.Time) {
+		source.must(source.application(kgo.ClientID("__admin_client")).ProduceSync(t.Context(), &kgo.Record{
+			Topic: cluster.OffsetsTopic, Partition: partition, Timestamp: at,
+			Key: records.EncodeOffsetKey("billing", cluster.TopicPartition{Topic: "orders"}), Value: records.EncodeOffset(&records.Offset{Offset: 7}),
+		}).FirstErr())
+	}
+	home := cluster.InternalPartition("billing", 2)
+	bypassCoordinator(home, time.Now())
+	standby.awaitRecordsOf(source)
+	standby.expect("standby switch", "error: .*billing is at offset 4 of orders-0 at the source, and would be at 7 here")
+	bypassCoordinator(1-home, time.Now().Add(time.Minute))
+	spare.expect("standby follow "+source.address(), "error: .*The source keeps group billing in partition")
 }
 
 func TestOneCommandRunsAtATime(t *testing.T) {

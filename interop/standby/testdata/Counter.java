@@ -1,6 +1,7 @@
 import java.util.Map;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.*;
+import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThreadExceptionResponse;
 import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.state.Stores;
 
@@ -16,6 +17,10 @@ class Counter {
         var streams = new KafkaStreams(builder.build(), client.config);
         streams.setStateListener((now, before) -> {
             if (now == KafkaStreams.State.ERROR) client.say("dead", now);
+        });
+        if (Boolean.getBoolean("failover")) streams.setUncaughtExceptionHandler((Throwable e) -> { // the restart that the manual asks for
+            client.say("warned", e);
+            return StreamThreadExceptionResponse.REPLACE_THREAD;
         });
         streams.start();
     }
