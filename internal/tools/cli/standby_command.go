@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -337,15 +338,24 @@ func (t *target) onActive(work func(ctx context.Context, s *session, args []stri
 
 // confirm returns nil if the user has given --yes, or types that word.
 func (s *standby) confirm(ctx context.Context, yes bool, consequence string) error {
-	if s.note("%s", consequence); yes {
+	for line := range strings.SplitSeq(consequence, "\n") {
+		s.note("%s", line)
+	}
+	if yes {
 		return nil
 	}
 	fmt.Fprint(s.err, `Type "yes" to continue: `)
-	for line, err := range tools.ReadLines(ctx, tools.Terminal{In: s.in, Out: io.Discard}, nil) {
-		if err == nil && strings.EqualFold(strings.TrimSpace(line), "yes") {
+	typed := make(chan string, 1)
+	go func() { // it reads no further line: the operator's commands may ask for passwords
+		line, _ := bufio.NewReader(s.in).ReadSlice('\n')
+		typed <- strings.TrimSpace(string(line))
+	}()
+	select {
+	case word := <-typed:
+		if strings.EqualFold(word, "yes") {
 			return nil
 		}
-		break
+	case <-ctx.Done():
 	}
 	fmt.Fprintln(s.err)
 	return errors.New("nothing was changed; a script can confirm with --yes")
