@@ -8,19 +8,19 @@ import (
 
 // clusterRole is what all logs know of their cluster's part as a standby.
 type clusterRole struct {
-	closed   atomic.Bool
+	mirrors  atomic.Bool
 	failover atomic.Int32 // a leader epoch
 }
 
-// SetRole says whether the cluster is a standby or fenced, and with which leader epoch it has taken over in a failover, or 0.
-func (m *Manager) SetRole(closed bool, failover cluster.LeaderEpoch) {
-	m.role.closed.Store(closed)
+// SetRole sets Mirrors for all logs, and says with which leader epoch the cluster has taken over in a failover, or 0.
+func (m *Manager) SetRole(mirrors bool, failover cluster.LeaderEpoch) {
+	m.role.mirrors.Store(mirrors)
 	m.role.failover.Store(int32(failover))
 }
 
 // Mirrors reports whether another cluster decides where a log begins. Its retention there may be longer by now.
 func Mirrors(l *Log) bool {
-	return l.location.role.closed.Load() && cluster.RulesOf(l.location.tp.Topic).Copied()
+	return l.location.role.mirrors.Load() && cluster.RulesOf(l.location.tp.Topic).Copied()
 }
 
 // cut returns producers.Append.Cut.

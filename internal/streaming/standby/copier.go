@@ -269,14 +269,26 @@ func (r *replica) steer(state *stored, view *source.View) (order fetcher.Order, 
 // unreplicatedMax bounds how far a broker's leaders are ahead of their followers.
 const unreplicatedMax = 64 << 20
 
+// window returns that bound for a log. It shrinks with the room on the disk, so that followers with such a disk can store all
+// that their leaders have taken. A failover waits for that.
+func (c *copier) window(log *commitlog.Log) int64 {
+	const least, share = 256 << 10, 8
+	for dir := range c.Logs.Directories().Usable {
+		if dir.Path == log.Dir() {
+			return min(max(dir.Room()/share, least), unreplicatedMax)
+		}
+	}
+	return least
+}
+
 // pace holds a fetcher back for the rate, and for the followers.
-func (c *copier) pace(bytes int) {
+func (c *copier) pace(bytes int, window int64) {
 	if c.began.Rate > 0 && bytes > 0 {
 		if pause := c.budget.Spend(c.runner.Now(), int64(bytes), false); pause > 0 {
 			background.Sleep(c.running, c.runner, pause)
 		}
 	}
-	for c.unreplicated.Load() > unreplicatedMax && c.running.Err() == nil {
+	for c.unreplicated.Load() > window && c.running.Err() == nil {
 		c.runner.Wait(c.running, c.runner.Now().Add(restMin), c.replicated.Ready())
 	}
 }

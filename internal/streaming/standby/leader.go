@@ -215,7 +215,7 @@ func (r *replica) verifySome(ctx context.Context, leader peers.Partition, end cl
 	if err != nil {
 		return err
 	}
-	r.pace(len(fetched))
+	r.pace(len(fetched), unreplicatedMax)
 	theirs, _, err := plan.Batches(fetched)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/fetcher"
 	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/streaming/standby/source"
@@ -173,7 +174,11 @@ func (s *sink) Take(f fetcher.Fetched) (fetcher.Position, error) {
 		s.source.Outdated.Wake()
 		return s.conclude(fmt.Errorf("the source refuses to serve it: %w", kerr.ErrorForCode(f.ErrorCode)))
 	}
-	s.pace(len(f.RecordBatches))
+	window := s.window(s.log)
+	s.pace(len(f.RecordBatches), window)
+	if first, _, err := record.Next(f.RecordBatches); err == nil { // the next fetch brings the rest again
+		f.RecordBatches = f.RecordBatches[:min(len(f.RecordBatches), max(len(first), int(window)))]
+	}
 	if !s.begin() {
 		return f.From, errEnded
 	}
@@ -291,9 +296,8 @@ func (r *replica) append(batches []byte, epoch cluster.LeaderEpoch) error {
 		Parts: []replication.AppendPart{{TP: r.tp, Records: batches, InEpoch: epoch}}, Acks: replication.AcksAll, Timeout: fetchTimeout, Origin: commitlog.Standby,
 	}, func(results []replication.AppendResult) {
 		refusal <- results[0].Err
-		if r.unreplicated.Add(-size)+size > unreplicatedMax {
-			r.replicated.Wake()
-		}
+		r.unreplicated.Add(-size)
+		r.replicated.Wake()
 	})
 	if r.log.EndOffset() == end {
 		return nil

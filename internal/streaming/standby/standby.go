@@ -142,6 +142,9 @@ func (s *Standby) Role() plan.Role {
 	return s.state.Load().Role
 }
 
+// Mirrors returns plan.State.Mirrors.
+func (s *Standby) Mirrors() bool { return s != nil && s.state.Load().Mirrors() }
+
 // Promotion returns plan.State.Promotion.
 func (s *Standby) Promotion() cluster.LeaderEpoch {
 	if s == nil {
@@ -198,7 +201,7 @@ func (s *Standby) apply(old, next *stored) {
 	if next.Role != old.Role || next.Promotion != old.Promotion {
 		s.noteOpened(&next.State)
 	}
-	s.Logs.SetRole(next.Role != plan.Active, next.Failover())
+	s.Logs.SetRole(next.Mirrors(), next.Failover())
 	if open := next.Role == plan.Active; open != (old.Role == plan.Active) {
 		s.Replicas.SetClosed(!open)
 		for _, c := range s.coordinators {

@@ -18,6 +18,7 @@ import (
 // Standby is the broker's part of package standby.
 type Standby interface {
 	Role() plan.Role
+	Mirrors() bool
 	Promotion() cluster.LeaderEpoch
 	Perform(order *plan.Order, done func(*plan.Answer))
 }
@@ -36,7 +37,7 @@ func (n *node) mayChange(topic string) error {
 // mayConfigure refuses a change of a topic's settings that its source would undo.
 func (n *node) mayConfigure(topic string, old, next map[string]string) error {
 	for _, key := range slices.Concat(slices.Collect(maps.Keys(old)), slices.Collect(maps.Keys(next))) { // any order: one error
-		if old[key] != next[key] && !plan.IsLocal(key) {
+		if old[key] != next[key] && !plan.IsLocal(key) && n.standby.Mirrors() {
 			return n.mayChange(topic)
 		}
 	}

@@ -61,6 +61,10 @@ type State struct {
 	FencedMs int64  `json:"fenced_ms,omitempty"`
 }
 
+// Mirrors reports whether another cluster decides the settings of topics, and where their logs begin. That ends when a failover
+// begins: its followers may need room.
+func (s *State) Mirrors() bool { return s.Role == Fenced || (s.Role.IsStandby() && s.Loss == nil) }
+
 // Failover returns Promotion if the cluster has taken over in a failover, and otherwise 0.
 func (s *State) Failover() cluster.LeaderEpoch {
 	if s.Loss == nil || s.Role.IsStandby() {

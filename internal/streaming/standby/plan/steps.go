@@ -64,7 +64,7 @@ func (v *Survey) moving(floor cluster.LeaderEpoch) string {
 		case p.Epoch.Behind(floor):
 			return "waits for its new leader epoch"
 		case p.Busy || p.Committed < p.End:
-			return "waits for its followers"
+			return `waits for its followers; "understudy doctor" has the remedy if they are down or full`
 		}
 		return ""
 	})
