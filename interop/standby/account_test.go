@@ -73,14 +73,18 @@ func (s *stage) account() map[string]counts {
 }
 
 func (s *stage) checkProducers(stored map[string]counts) {
-	t, lost := s.t, 0
+	t, lost, loss := s.t, 0, s.status().State.Loss
 	for role, topic := range map[string]string{"idempotent": "plain", "transactional": "atomic", "held": "held"} {
 		s.clients.each(func(name string, events []event) {
 			whole := map[bool]int{true: 1, false: partitions}[role == "idempotent"]
-			for _, e := range ofKind(events, "acked", "aborted", "failed") {
+			ends := ofKind(events, "acked", "aborted", "failed")
+			for i, e := range ends {
 				records, places := stored[topic].copies(e.value())
 				// The source has told of it, or its answer was lost with the source.
 				mayLack := s.failover && (strings.HasSuffix(e.value(), ".cut") || e.phase == cut) && (e.phase == cut || e.kind == "failed")
+				if s.failover && e.phase < cut && i+1 < len(ends) { // its markers are written by the next one's end
+					mayLack = ends[i+1].atMs >= loss.CompleteMs
+				}
 				switch {
 				case records > places || places > whole:
 					t.Errorf("%s is there more than once", e.value())
@@ -131,8 +135,10 @@ func (s *stage) checkConsumers(stored map[string]counts) {
 	}, "running", "restarted")
 	s.clients.each(func(name string, events []event) {
 		var wrong []string
+		// Without leader epochs, a position beyond the cut is out of range, and these reset to the start.
+		resets := slices.Contains([]string{"sarama-running", "kafka-go-running", "java" + oldJava + "-running"}, name)
 		for value, count := range tally(events) {
-			first := strings.Contains(value, ".0/")
+			first := strings.Contains(value, ".0/") && !resets
 			if count > 1 && (!s.failover || first) || all[value] == 0 && (!s.failover || !produced.MatchString(value)) {
 				wrong = append(wrong, fmt.Sprintf("%q %d times", value, count))
 			}

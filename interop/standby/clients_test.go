@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"understudy/internal/checks/foreign"
 	"understudy/internal/checks/harness"
@@ -47,6 +48,7 @@ type audience struct {
 type event struct {
 	kind, detail string
 	phase        int32 // in which it was heard
+	atMs         int64
 }
 
 func (e event) value() string { return strings.SplitN(e.detail, " ", 2)[0] }
@@ -115,7 +117,7 @@ func (a *audience) startProgram(library string, words []string, roles ...string)
 func (a *audience) hear(name, kind, detail string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.events[name] = append(a.events[name], event{kind, detail, a.phase.Load()})
+	a.events[name] = append(a.events[name], event{kind, detail, a.phase.Load(), time.Now().UnixMilli()})
 }
 
 func (a *audience) nextPhase() {
