@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"math/rand/v2"
@@ -37,7 +38,7 @@ func newStage(t *testing.T, brokers int) *stage {
 
 func newStageWith(t *testing.T, brokers int, properties map[string]string) *stage {
 	t.Helper()
-	properties["offsets.topic.num.partitions"], properties["group.initial.rebalance.delay.ms"] = "1", "0"
+	properties["offsets.topic.num.partitions"], properties["group.initial.rebalance.delay.ms"] = cmp.Or(properties["offsets.topic.num.partitions"], "1"), "0"
 	servers, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: brokers, Faults: true, Properties: properties})
 	must.NoError(t, err)
 	t.Cleanup(func() {
