@@ -1,10 +1,12 @@
 """batches.py SERVERS TOPIC CHECKPOINT JARS: prints how many new records Spark reads, ten offsets at a time."""
 
+import glob
 import sys
 
 from pyspark.sql import SparkSession
 
-servers, topic, checkpoint, jars = sys.argv[1:]
+servers, topic, checkpoint, pattern = sys.argv[1:]
+jars = ",".join(glob.glob(pattern))
 settings = {"spark.jars": jars, "spark.ui.enabled": "false", "spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1"}
 session = SparkSession.builder.master("local[1]").config(map=settings).getOrCreate()
 options = {"kafka.bootstrap.servers": servers, "subscribe": topic, "startingOffsets": "earliest", "maxOffsetsPerTrigger": "10"}
