@@ -78,7 +78,7 @@ func (s *segment) hasUnderstated(limit int64) (bool, error) {
 
 // largestOf returns the largest timestamp among the readable records of a batch.
 func largestOf(batch record.Batch) int64 {
-	largest := int64(record.NoTimestamp)
+	largest := record.NoTimestamp
 	for r, err := range batch.Records(DecompressedMax) {
 		if err == nil {
 			largest = max(largest, r.TimestampMs)
