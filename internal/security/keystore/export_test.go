@@ -1,16 +1,16 @@
 package keystore
 
 // ComputingMax is how many handshakes may compute at the same time.
-var ComputingMax = cap(computing)
+var ComputingMax = computing.Limit
 
 // ComputeAll takes the places of all handshakes until finish is called.
 func ComputeAll() (finish func()) {
 	for range ComputingMax {
-		computing <- struct{}{}
+		computing.Wait(nil, false)
 	}
 	return func() {
 		for range ComputingMax {
-			<-computing
+			computing.Done()
 		}
 	}
 }

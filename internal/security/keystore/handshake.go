@@ -4,26 +4,29 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"io"
 	"net"
 	"runtime"
 	"sync/atomic"
 
 	"understudy/internal/platform/processor"
+	"understudy/internal/platform/queue"
+	"understudy/internal/platform/socket"
 )
 
 // Clients decide how many handshakes there are, and each can take a millisecond of processor time.
 // So at most half of the processors compute handshakes at the same time, and the others remain for
 // the clients that are already connected.
-var computing = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
+var computing = queue.Turns{Limit: max(1, runtime.GOMAXPROCS(0)/2)}
 
 // Handshake makes the handshake of a connection that Server returned.
 func Handshake(ctx context.Context, connection *tls.Conn) error {
-	socket := connection.NetConn().(*handshaking)
-	socket.ctx = ctx
+	h := connection.NetConn().(*handshaking)
+	h.ctx = ctx
 	err := connection.HandshakeContext(ctx)
-	socket.rest()
-	store := socket.store
-	socket.ctx, socket.store = nil, nil
+	h.rest()
+	store := h.store
+	h.ctx, h.store = nil, nil
 	return store.explain(err, x509.ExtKeyUsageClientAuth)
 }
 
@@ -33,6 +36,7 @@ type handshaking struct {
 	net.Conn
 	ctx    context.Context // of the handshake; nil after it
 	store  *Store          // the same
+	begun  bool            // it has had a place
 	placed atomic.Bool     // a close from another goroutine writes, too
 }
 
@@ -45,13 +49,15 @@ func (h *handshaking) Read(b []byte) (int, error) {
 	if h.ctx == nil || err != nil {
 		return n, err
 	}
-	select {
-	case computing <- struct{}{}:
-		h.placed.Store(true)
-		return n, nil
-	case <-h.ctx.Done():
-		return n, h.ctx.Err()
+	if !computing.Wait(h.ctx.Done(), h.begun) {
+		return 0, h.ctx.Err() // with the bytes, the handshake would compute without a place
 	}
+	h.placed.Store(true)
+	if !h.begun && socket.ClosedByPeer(h.Conn) { // it has given up in the line
+		return 0, io.EOF
+	}
+	h.begun = true
+	return n, nil
 }
 
 func (h *handshaking) Write(b []byte) (int, error) {
@@ -62,6 +68,6 @@ func (h *handshaking) Write(b []byte) (int, error) {
 func (h *handshaking) rest() {
 	if h.placed.Load() && h.placed.Swap(false) {
 		processor.Yield()
-		<-computing
+		computing.Done()
 	}
 }

@@ -1,0 +1,120 @@
+package queue
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+	"sync"
+	"time"
+)
+
+// Turns lets a limited number of goroutines use a resource, so that overload wastes little of it:
+//
+//   - Work that has had a turn goes before work that has had none.
+//   - Other work gets its turns in the order of arrival, until the first in line gives up. The next ones are
+//     about to give up, too, and would not finish. So for a while, those that have waited half as long go first.
+//
+// The line is not bounded itself: each element is a goroutine of the user.
+type Turns struct {
+	Limit int // set before the first use
+
+	mu           sync.Mutex
+	taken        int       // Limit while any goroutine waits
+	begun, fresh []*waiter // each in the order of arrival
+	arrivals     uint64
+	gaveUp       time.Time     // when the first in line last did
+	patience     time.Duration // how long it had waited
+}
+
+type waiter struct {
+	number uint64
+	since  time.Time
+	turn   chan struct{} // closed when the waiter has left the line with a turn
+}
+
+// Try takes a turn if one is free.
+func (t *Turns) Try() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.tryLocked()
+}
+
+func (t *Turns) tryLocked() bool {
+	if t.taken >= t.Limit {
+		return false
+	}
+	t.taken++
+	return true
+}
+
+// Wait takes a turn. It returns false if gone, which may be nil, is closed first. begun is for work that has had a turn.
+func (t *Turns) Wait(gone <-chan struct{}, begun bool) bool {
+	t.mu.Lock()
+	if t.tryLocked() {
+		t.mu.Unlock()
+		return true
+	}
+	line := &t.fresh
+	if begun {
+		line = &t.begun
+	}
+	t.arrivals++
+	w := &waiter{number: t.arrivals, since: time.Now(), turn: make(chan struct{})}
+	*line = append(*line, w)
+	t.mu.Unlock()
+	select {
+	case <-w.turn:
+		return true
+	case <-gone:
+		return !t.leave(line, w)
+	}
+}
+
+// leave returns false if the waiter has got its turn in the meantime.
+func (t *Turns) leave(line *[]*waiter, w *waiter) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	at, waits := slices.BinarySearchFunc(*line, w, func(a, b *waiter) int { return cmp.Compare(a.number, b.number) })
+	if !waits {
+		return false
+	}
+	if at == 0 && line == &t.fresh {
+		t.gaveUp, t.patience = time.Now(), time.Since(w.since)
+	}
+	*line = slices.Delete(*line, at, at+1)
+	return true
+}
+
+// Done ends a turn.
+func (t *Turns) Done() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case len(t.begun) > 0:
+		t.begun = grant(t.begun, 0)
+	case len(t.fresh) > 0:
+		t.fresh = grant(t.fresh, t.nextFreshLocked())
+	default:
+		t.taken--
+	}
+}
+
+func grant(line []*waiter, at int) []*waiter {
+	close(line[at].turn)
+	return slices.Delete(line, at, at+1)
+}
+
+func (t *Turns) nextFreshLocked() int {
+	now := time.Now()
+	if now.Sub(t.gaveUp) >= t.patience {
+		return 0
+	}
+	return sort.Search(len(t.fresh)-1, func(i int) bool { return now.Sub(t.fresh[i].since) <= t.patience/2 })
+}
+
+// Waiting returns the length of the line.
+func (t *Turns) Waiting() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.begun) + len(t.fresh)
+}
