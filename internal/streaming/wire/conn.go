@@ -400,7 +400,11 @@ func (c *conn) requestFrame(reader *bufio.Reader, request *Request) ([]byte, err
 		defer c.incoming.end()
 	}
 	frame, err := readFrame(reader, limit, nil, func(have []byte, capacity int) ([]byte, error) {
-		if err := c.awaitMemory(request, capacity); err != nil {
+		counted := capacity
+		if capacity > partBytes { // all of it, so that it does not wait again
+			counted = int(size)
+		}
+		if err := c.awaitMemory(request, counted); err != nil {
 			return nil, err
 		}
 		if !pooled {
@@ -416,25 +420,6 @@ func (c *conn) requestFrame(reader *bufio.Reader, request *Request) ([]byte, err
 		putFrame(request.frame)
 	}
 	return frame, err
-}
-
-// awaitMemory counts the memory that a frame is about to get. While memory is short, a large
-// frame waits.
-func (c *conn) awaitMemory(request *Request, capacity int) error {
-	if capacity > partBytes && !c.essential && c.server.memory.short() {
-		c.incoming.end() // the client is not slow: the server waits for memory
-		for deadline := time.Now().Add(shortageWait); c.server.memory.short(); c.server.closeSlowAndWait() {
-			if c.ended() || time.Now().After(deadline) {
-				return errNoMemory
-			}
-		}
-		c.incoming.expect(0, time.Now())
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.holdLocked(capacity - request.held)
-	request.held = capacity
-	return nil
 }
 
 func (c *conn) ended() bool {

@@ -1,12 +1,15 @@
 package wire
 
 import (
+	"context"
 	"errors"
 	"math/bits"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"understudy/internal/platform/queue"
 )
 
 // A server counts the memory that it holds for its clients: request frames until their handler
@@ -14,7 +17,7 @@ import (
 //
 //   - A connection is not read further while it holds MaxInFlightBytes.
 //   - While all connections together hold MaxMemoryBytes, memory is short. Connections are then
-//     read one request at a time, and large frames wait for their buffers.
+//     read one request at a time, and large frames wait in line for their whole buffers.
 //
 // A client that stops in the middle of a frame or does not read its answers could keep memory
 // short for all others. So while memory is short, connections that are slow are closed.
@@ -35,11 +38,50 @@ var (
 
 // memory counts the bytes that a server holds.
 type memory struct {
-	limit int64
-	held  atomic.Int64
+	limit    int64
+	held     atomic.Int64
+	line     queue.Turns  // of large requests; the one that has the turn watches held
+	searched atomic.Int64 // when closeSlow last ran, in units of shortagePause
 }
 
 func (m *memory) short() bool { return m.held.Load() >= m.limit }
+
+// awaitMemory raises the memory that counts for a request. While memory is short, a large request waits. Its
+// bytes do not count then: requests that have a part each would keep memory short, and wait for each other.
+func (c *conn) awaitMemory(request *Request, bytes int) error {
+	if bytes <= request.held {
+		return nil
+	}
+	if bytes > partBytes && !c.essential {
+		memory, begun := &c.server.memory, request.held > partBytes
+		c.count(request, 0)
+		if c.incoming.until.Swap(0) != 0 { // the client is not slow while the server waits
+			defer func() { c.incoming.expect(0, time.Now()) }()
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), shortageWait)
+		defer cancel()
+		if !memory.line.Wait(ctx.Done(), begun) {
+			return errNoMemory
+		}
+		defer memory.line.Done()
+		for memory.short() {
+			if c.ended() || ctx.Err() != nil {
+				return errNoMemory
+			}
+			c.server.closeSlowAndWait()
+		}
+	}
+	c.count(request, bytes)
+	return nil
+}
+
+// count sets the memory that a request holds.
+func (c *conn) count(request *Request, bytes int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.holdLocked(bytes - request.held)
+	request.held = bytes
+}
 
 // transfer is the deadline for the next bytes of a frame that is being read, or of answers that are
 // being written, in Unix nanoseconds. 0 means that there is none.
@@ -80,6 +122,14 @@ func (i *incoming) Read(p []byte) (int, error) {
 // short.
 func (s *Server) closeSlowAndWait() {
 	now := time.Now()
+	moment := now.UnixNano() / int64(shortagePause)
+	if s.memory.searched.Swap(moment) != moment { // thousands may wait
+		s.closeSlow(now)
+	}
+	time.Sleep(shortagePause)
+}
+
+func (s *Server) closeSlow(now time.Time) {
 	var slow []*conn
 	s.mu.Lock()
 	for c := range s.mu.conns {
@@ -93,7 +143,6 @@ func (s *Server) closeSlowAndWait() {
 			"peer", c.socket.RemoteAddr().String(), "limit", "queued.max.request.bytes")
 		c.close(errSlow)
 	}
-	time.Sleep(shortagePause)
 }
 
 // frameBuffers keeps the buffers of frames for reuse, in one pool for each power of two of

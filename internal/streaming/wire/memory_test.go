@@ -156,6 +156,28 @@ func TestSlowClientsMakeRoom(t *testing.T) {
 	}
 }
 
+// The beginnings of large requests fill the memory before any has arrived whole.
+func TestLargeRequestsDoNotWaitForEachOther(t *testing.T) {
+	large := encodedRequest(produceRequest(2 << 20))
+	synctest.Test(t, func(t *testing.T) {
+		_, listener := pipeServer(t, ServerOptions{MaxMemoryBytes: 3 << 20}, answering(0, new(atomic.Int64)))
+		var clients []net.Conn
+		for range 20 {
+			client := listener.dial()
+			defer client.Close()
+			clients = append(clients, client)
+			go func() {
+				_, _ = client.Write(large[:200<<10])
+				time.Sleep(time.Second)
+				_, _ = client.Write(large[200<<10:])
+			}()
+		}
+		for _, client := range clients {
+			readAnswer(t, client)
+		}
+	})
+}
+
 // Large requests reuse the buffers of earlier ones.
 func TestLargeFramesReuseTheirMemory(t *testing.T) {
 	if poolsForget {

@@ -127,7 +127,7 @@ func NewServer(options ServerOptions) *Server {
 	}
 	s.accepting, s.stopAccepting = context.WithCancel(context.Background())
 	s.SetLimits(ConnectionLimits{Connections: math.MaxInt32, PerIP: math.MaxInt32, CreationRate: -1})
-	s.memory.limit = options.MaxMemoryBytes
+	s.memory.limit, s.memory.line.Limit = options.MaxMemoryBytes, 1
 	s.idle = idleness{until: time.Now(), share: 1}
 	s.mu.conns = map[*conn]struct{}{}
 	s.mu.perIP = map[string]int{}
