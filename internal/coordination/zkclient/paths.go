@@ -3,6 +3,8 @@ package zkclient
 import (
 	"fmt"
 	"net"
+	"net/netip"
+	"strconv"
 	"strings"
 )
 
@@ -36,7 +38,7 @@ func parseServers(text string) (servers []string, chroot string, err error) {
 
 func withPort(server string) (string, error) {
 	if strings.Count(server, ":") > 1 && !strings.HasPrefix(server, "[") {
-		return net.JoinHostPort(server, defaultPort), nil // a bare IPv6 address
+		return net.JoinHostPort(splitBareIPv6(server)), nil
 	}
 	if !strings.Contains(strings.TrimLeft(server, "[0123456789abcdefABCDEF:.%"), ":") && strings.HasSuffix(server, "]") {
 		return server + ":" + defaultPort, nil
@@ -48,6 +50,22 @@ func withPort(server string) (string, error) {
 		return "", err
 	}
 	return server, nil
+}
+
+// splitBareIPv6 reads an address without brackets. Apache's client always takes the last group for the port. Here
+// that needs to leave an address, and a short group belongs to the address if it can.
+func splitBareIPv6(server string) (host, port string) {
+	isAddress := func(text string) bool {
+		_, err := netip.ParseAddr(text)
+		return err == nil
+	}
+	colon := strings.LastIndexByte(server, ':')
+	host, port = server[:colon], server[colon+1:]
+	_, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || !isAddress(host) || (len(port) < len(defaultPort) && isAddress(server)) {
+		return server, defaultPort
+	}
+	return host, port
 }
 
 // fullPath is the server's name of path.

@@ -87,7 +87,7 @@ func parseAddressLimits(text string) (map[string]int, error) {
 		if colon < 1 || err != nil {
 			return nil, fmt.Errorf("%q has no host with a number", item)
 		}
-		limits[strings.TrimSpace(item[:colon])] = int(number)
+		limits[strings.Trim(strings.TrimSpace(item[:colon]), "[]")] = int(number)
 	}
 	return limits, nil
 }
