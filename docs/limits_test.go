@@ -64,6 +64,8 @@ var testsOfLimits = map[string]string{
 	"broker: bytes of a decompressed batch":                      "streaming/record.FuzzDecompress",
 	"broker: bytes of a batch in the format of an old client":    "streaming/messageset.TestLeftOut",
 	"broker: bytes of a fetch answer":                            "streaming/broker.TestLimits",
+	"broker: files in fetch answers":                             "streaming/commitlog.TestAResponseLeavesDescriptors",
+	"broker: uncached reads in a log directory":                  "streaming/replication.TestColdReadsWaitInLine",
 	"broker: fetch sessions":                                     "streaming/broker.TestLimits",
 	"broker: partitions in fetch sessions":                       "streaming/broker.TestLimits",
 	"broker: members of a group":                                 "streaming/broker.TestLimits",

@@ -25,7 +25,7 @@ var tieringBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a fetch with remote records holds back the local ones",
-		Edits:   expr(inReplication+"fetch.go", "max(request.MinBytes, 1)", "1 << 20"),
+		Edits:   expr(inReplication+"fetch.go", "max(op.request.MinBytes, 1)", "1 << 20"),
 		Proves:  []string{"waits-for-store"},
 		Because: "a slow store delays the consumers of other partitions",
 	},

@@ -252,6 +252,7 @@ func (b *broker) connectRepairer(_ context.Context, source cluster.BrokerID) (pe
 		err = errTimeout
 		if other.listening() && !other.paused && !b.w.network.split(node(b.id), node(source)) {
 			other.serve(request, node(b.id), func(response kmsg.Response, failed error) { answer, err = response, failed })
+			other.pump() // a task reads the disk
 		}
 		return answer, err
 	}, func() {}, nil

@@ -243,6 +243,9 @@ func withinOneSegment(data []byte) (part []byte, last cluster.Offset) {
 // write appends checked batches with their final offsets to the log. Then it updates the indexes,
 // producers and epochs, and publishes the new end. If necessary, it rolls the segment first.
 func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, config *LogConfig, nowMs int64) error {
+	turns := &w.location.dir().Appends
+	turns.Wait(nil, true)
+	defer turns.Done()
 	if err := w.location.failure(); err != nil { // it may have failed while this append waited
 		return err
 	}
@@ -272,6 +275,7 @@ func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, con
 
 	p := w.published
 	p.Lock()
+	p.fresh.appended(p.end, w.location.nowMs())
 	p.activeSize, p.end = size, last+1
 	if w.producers.table.HasTransactions() || p.hasUnstable {
 		p.unstable, p.hasUnstable = w.producers.table.FirstUnstable(p.highWatermark)

@@ -3,8 +3,10 @@ package commitlog
 import (
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"understudy/internal/platform/descriptors"
 	"understudy/internal/platform/vfs"
@@ -16,8 +18,10 @@ import (
 // closes the least recently used ones that no caller holds. If descriptors get scarce, it closes
 // all of those. It never closes a file in use, so there can be more than max.
 type fileCache struct {
-	fs  vfs.FS
-	max int
+	fs      vfs.FS
+	max     int
+	heldMax int64        // see tooManyHeld
+	held    atomic.Int64 // files that have a holder; changed under mu
 
 	offered sync.Once // its idle files, for connections
 
@@ -39,6 +43,7 @@ type cachedFile struct {
 	opening    sync.Mutex // held while a goroutine opens the file, so that others wait for it
 	file       vfs.File   // nil while closed
 	holders    int
+	scarce     bool // its descriptor is one of the last; constant while it has a holder
 	deleted    bool
 	prev, next *cachedFile // in the idle ring; nil outside
 }
@@ -51,7 +56,10 @@ var errSegmentDeleted = fmt.Errorf("commitlog: segment was deleted: %w", fs.ErrN
 func defaultOpenFilesMax() int { return int(min(max(descriptors.Limit()/2, 1000), 50_000)) }
 
 func newFileCache(fsys vfs.FS, max int) *fileCache {
-	cache := &fileCache{fs: fsys, max: max}
+	cache := &fileCache{fs: fsys, max: max, heldMax: math.MaxInt64}
+	if limit := descriptors.Limit(); limit >= 0 {
+		cache.heldMax = limit / 2
+	}
 	cache.mu.idle.prev, cache.mu.idle.next = &cache.mu.idle, &cache.mu.idle
 	return cache
 }
@@ -83,9 +91,11 @@ func (c *fileCache) acquire(f *cachedFile) (vfs.File, error) {
 	}
 	f.file, f.holders = file, 1
 	c.mu.open++
+	c.held.Add(1)
 	keep := c.max
 	os := file.OSFile()
-	if os != nil && descriptors.Scarce(os) {
+	f.scarce = os != nil && descriptors.Scarce(os)
+	if f.scarce {
 		keep = 0
 	}
 	victims := c.evictLocked(keep)
@@ -96,6 +106,10 @@ func (c *fileCache) acquire(f *cachedFile) (vfs.File, error) {
 	}
 	return file, nil
 }
+
+// tooManyHeld reports whether the caller should release a file that it can do without. A response holds the files of
+// all its partitions. If it took the last descriptor, it would wait for the next one forever.
+func (c *fileCache) tooManyHeld(f *cachedFile) bool { return f.scarce || c.held.Load() > c.heldMax }
 
 // closeIdle closes the files that no caller holds, and returns their number.
 func (c *fileCache) closeIdle() int {
@@ -117,6 +131,9 @@ func (c *fileCache) hold(f *cachedFile) (vfs.File, error) {
 		return nil, nil
 	}
 	c.unlinkLocked(f)
+	if f.holders == 0 {
+		c.held.Add(1)
+	}
 	f.holders++
 	return f.file, nil
 }
@@ -126,7 +143,8 @@ func (c *fileCache) release(f *cachedFile) {
 	var victims []vfs.File
 	f.holders--
 	if f.holders == 0 {
-		if f.deleted {
+		c.held.Add(-1)
+		if f.deleted || f.scarce {
 			victims = append(victims, f.file)
 			f.file = nil
 			c.mu.open--

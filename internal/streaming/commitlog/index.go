@@ -24,6 +24,8 @@ const (
 	indexTailBytes = 4096
 	// indexBlock is how many entries a search reads in one go once the range is small enough.
 	indexBlock = 256
+	// lastEntries is how many entries at the end of a file a search tries first. They are mostly in one page.
+	lastEntries = 32
 )
 
 type offsetEntry struct {
@@ -46,6 +48,7 @@ type entryFile struct {
 	width  int
 	onDisk int    // entries in the file
 	tail   []byte // entries after those
+	cuts   uint32 // truncations of the file; nothing else changes its entries
 
 	// A copy of the entry before position newestEnd. With it, appends and reads at the end of the log never read the file,
 	// which can take a second on a busy disk.
@@ -63,29 +66,40 @@ func (e *entryFile) inMemory() int {
 
 func (e *entryFile) count() int { return e.onDisk + len(e.tail)/e.width }
 
-// read fills into with entries from i on.
-func (e *entryFile) read(files *fileCache, into []byte, i int) error {
+// fromMemory fills into with entries from i on, which is at least inMemory, and returns it.
+func (e *entryFile) fromMemory(into []byte, i int) []byte {
 	if i >= e.onDisk {
 		copy(into, e.tail[(i-e.onDisk)*e.width:])
-		return nil
-	}
-	if i == e.inMemory() {
+	} else {
 		copy(into[copy(into, e.newest[:e.width]):], e.tail)
+	}
+	return into
+}
+
+// read fills into with entries from i on.
+func (e *entryFile) read(files *fileCache, into []byte, i int) error {
+	if i >= e.inMemory() {
+		e.fromMemory(into, i)
 		return nil
 	}
+	fromDisk := min(len(into), (e.onDisk-i)*e.width)
+	copy(into[fromDisk:], e.tail)
+	return e.readFile(files, into[:fromDisk], i)
+}
+
+// readFile is read for entries in the file. It needs no lock.
+func (e *entryFile) readFile(files *fileCache, into []byte, i int) error {
 	file, err := files.acquire(&e.file)
 	if err != nil {
 		return err
 	}
 	defer files.release(&e.file)
-	fromDisk := min(len(into), (e.onDisk-i)*e.width)
-	if n, err := file.ReadAt(into[:fromDisk], int64(i)*int64(e.width)); n < fromDisk {
+	if n, err := file.ReadAt(into, int64(i)*int64(e.width)); n < len(into) {
 		if err == nil || errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
 		return fmt.Errorf("read %s: %w", e.file.path(), err)
 	}
-	copy(into[fromDisk:], e.tail)
 	return nil
 }
 
@@ -98,25 +112,40 @@ var searchBuffers = sync.Pool{New: func() any { return new(searchBuffer) }}
 // search returns how many entries satisfy below, and the last of them, in buffer. below must hold
 // for all entries up to some point, and for none after it.
 func (e *entryFile) search(files *fileCache, buffer *searchBuffer, below func(entry []byte) bool) (count int, last []byte, err error) {
-	low, high := 0, e.count()
-	entry := buffer[:e.width]
-	if first := e.inMemory(); first < high && e.read(files, entry, first) == nil && below(entry) {
-		low = first + 1
+	if e.needsFile(buffer, below) {
+		return e.searchFile(files, buffer, e.onDisk, below)
 	}
-	for high-low > indexBlock && err == nil {
-		middle := int(uint(low+high) >> 1)
-		if err = e.read(files, entry, middle); err == nil && below(entry) {
+	first, entry := e.inMemory(), buffer[:e.width]
+	count = first + sort.Search(e.count()-first, func(i int) bool { return !below(e.fromMemory(entry, first+i)) })
+	if count == 0 {
+		return 0, nil, nil
+	}
+	return count, e.fromMemory(entry, count-1), nil
+}
+
+// needsFile reports whether the result of a search is before the entries in memory.
+func (e *entryFile) needsFile(buffer *searchBuffer, below func(entry []byte) bool) bool {
+	first := e.inMemory()
+	return first > 0 && (first == e.count() || !below(e.fromMemory(buffer[:e.width], first)))
+}
+
+// searchFile is search for the first entries of the file. It needs no lock. It begins with the last ones: most
+// searches end there, and other pages may not be cached.
+func (e *entryFile) searchFile(files *fileCache, buffer *searchBuffer, entries int, below func(entry []byte) bool) (count int, last []byte, err error) {
+	low, high, entry := 0, entries, buffer[:e.width]
+	for middle := high - lastEntries; high-low > indexBlock; middle = (low + high) / 2 {
+		if err := e.readFile(files, entry, middle); err != nil {
+			return 0, nil, err
+		}
+		if below(entry) {
 			low = middle + 1
 		} else {
 			high = middle
 		}
 	}
-	if err != nil {
-		return 0, nil, err
-	}
 	from := max(low-1, 0) // the entry before, for last
 	block := buffer[:(high-from)*e.width]
-	if err := e.read(files, block, from); err != nil {
+	if err := e.readFile(files, block, from); err != nil {
 		return 0, nil, err
 	}
 	n := sort.Search(high-from, func(i int) bool { return !below(block[i*e.width:]) })
@@ -168,6 +197,7 @@ func (e *entryFile) truncate(files *fileCache, count int) error {
 		return err
 	}
 	defer files.release(&e.file)
+	e.cuts++
 	if err := file.Truncate(int64(count) * int64(e.width)); err != nil {
 		return fmt.Errorf("truncate %s: %w", e.file.path(), err)
 	}

@@ -175,9 +175,10 @@ func (c *checker) epochBegun() {
 // LatestEpoch returns the newest epoch in the cache, or cluster.NoLeaderEpoch.
 func (l *Log) LatestEpoch() cluster.LeaderEpoch { return l.epochs.latest() }
 
-// ReadEpoch returns the leader epoch of the batch that holds an offset, from the batch itself.
+// ReadEpoch returns the leader epoch of the batch that holds an offset, from the batch itself. It takes no turn: only
+// brokers ask, rarely, and under a partition's lock.
 func (r Reader) ReadEpoch(offset cluster.Offset) (cluster.LeaderEpoch, error) {
-	slice, err := r.Read(offset, 1, r.Log.EndOffset(), true)
+	slice, err := r.read(offset, 1, r.Log.EndOffset(), true)
 	if err != nil {
 		return cluster.NoLeaderEpoch, err
 	}

@@ -16,11 +16,22 @@ type Place struct {
 	truncations uint64 // of the hints
 }
 
-// PlaceOf looks an offset up, if necessary in an index. If that fails, it returns the zero value.
-func (l *Log) PlaceOf(offset cluster.Offset) Place {
+// PlaceOf looks an offset up, if necessary in an index. If that fails or would wait, it returns the zero value.
+func (r Reader) PlaceOf(offset cluster.Offset) Place {
+	l := r.Log
 	truncations, now := l.published.hints.generation(), l.published.view()
 	if s, position, known := l.published.knownPlace(now, offset); known {
 		return Place{s, position, truncations}
+	}
+	if !l.IsFresh(offset) {
+		if !r.MayWait {
+			return Place{}
+		}
+		turn, ok := r.takeTurn(func() bool { return l.isCached(offset, 0) })
+		if !ok {
+			return Place{}
+		}
+		defer turn.end()
 	}
 	at := now.floor(offset)
 	reader := segmentReader{checker: l.checker, segment: now.segments[at], content: now.segments[at], limit: now.limit(at)}

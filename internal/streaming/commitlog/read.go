@@ -70,8 +70,8 @@ func (h *positionHints) clear() {
 
 // Read returns a slice of whole batches of one segment, which begins with the batch that holds
 // from. The slice has at most maxBytes, and nothing at or above upTo. With minOne, it has the first
-// batch even if that alone exceeds maxBytes. The slice is empty if there is nothing between from
-// and upTo. If from is below the start or above the end, the error is OFFSET_OUT_OF_RANGE.
+// batch even if that alone exceeds maxBytes, or descriptors are scarce. The slice is empty if there is
+// nothing between from and upTo. If from is below the start or above the end, the error is OFFSET_OUT_OF_RANGE.
 //
 // If compaction has removed all batches between from and upTo, the slice has one that is not in the
 // log: without records, and ending at upTo. It leads followers and loading coordinators there.
@@ -80,13 +80,15 @@ func (l *Log) Read(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOn
 }
 
 // ErrWouldWait says that only a Reader with MayWait can answer.
-var ErrWouldWait = errors.New("commitlog: the log must be examined first")
+var ErrWouldWait = errors.New("commitlog: the read may have to wait for the disk")
 
-// Reader reads a log. Without MayWait it neither examines a segment nor audits a transaction index, which
-// can take seconds and rewrite files. It and its slices return ErrWouldWait instead.
+// Reader reads a log. Without MayWait it reads only fresh records (see turns.go), and neither examines a segment nor
+// audits a transaction index. It and its slices return ErrWouldWait instead. With MayWait, reads of its slices can
+// wait, too.
 type Reader struct {
 	Log     *Log
 	MayWait bool
+	Ticket  *Ticket // nil: the broker reads for itself
 }
 
 // retryAfterScan is examiner.retryAfterScan. Without MayWait, it runs f only once.
@@ -102,6 +104,26 @@ func (r Reader) retryAfterScan(f func() error) error {
 
 // Read is Log.Read.
 func (r Reader) Read(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*Slice, error) {
+	if r.Log.IsFresh(from) {
+		return r.read(from, maxBytes, upTo, minOne)
+	}
+	if !r.MayWait {
+		return nil, ErrWouldWait
+	}
+	turn, ok := r.takeTurn(func() bool { return r.Log.isCached(from, maxBytes) })
+	if !ok {
+		return emptySlice(from), nil
+	}
+	defer turn.end()
+	slice, err := r.read(from, maxBytes, upTo, minOne)
+	if err == nil {
+		slice.turns = r.turns()
+	}
+	return slice, err
+}
+
+// read is Read without a turn.
+func (r Reader) read(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*Slice, error) {
 	l := r.Log
 	var slice *Slice
 	err := r.retryAfterScan(func() (err error) {
@@ -194,6 +216,10 @@ func (r *segmentReader) read(from cluster.Offset, maxBytes int, upTo cluster.Off
 	file, err := r.content.open()
 	if err != nil {
 		return nil, err
+	}
+	if !minOne && r.segment.files.tooManyHeld(&r.segment.log) { // the response has other slices, and frees them sooner
+		file.release()
+		return emptySlice(from), nil
 	}
 	buffer := scanBuffers.Get().(*[]byte)
 	defer scanBuffers.Put(buffer)

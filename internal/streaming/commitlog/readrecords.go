@@ -74,7 +74,7 @@ func (s *Slice) leaveOutEmpty() error {
 	case len(kept.runs) == 1: // sendfile can send it
 		s.position += kept.runs[0].at
 	case len(kept.runs) > 1:
-		kept.from = io.NewSectionReader(s.file, s.position, int64(s.size))
+		kept.from = io.NewSectionReader(sliceFile{s}, s.position, int64(s.size))
 		s.apart = &kept
 	}
 	s.size = kept.size

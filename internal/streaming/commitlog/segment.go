@@ -244,15 +244,30 @@ func (s *segment) lookupPosition(position int64) (offsetEntry, error) {
 }
 
 func (s *segment) lookup(below func([]byte) bool) (offsetEntry, error) {
-	s.index.RLock()
-	defer s.index.RUnlock()
 	buffer := searchBuffers.Get().(*searchBuffer)
 	defer searchBuffers.Put(buffer)
-	_, entry, err := s.index.offsets.search(s.files, buffer, below)
+	entry, err := s.search(&s.index.offsets, buffer, below)
 	if err != nil || entry == nil {
 		return offsetEntry{offset: s.base}, err
 	}
 	return decodeOffsetEntry(entry, s.base), nil
+}
+
+// search is entryFile.search. It reads the file without the lock, so that no append waits for a reader's disk.
+func (s *segment) search(index *entryFile, buffer *searchBuffer, below func([]byte) bool) (last []byte, err error) {
+	s.index.RLock()
+	defer s.index.RUnlock()
+	if index.needsFile(buffer, below) {
+		entries, cuts := index.onDisk, index.cuts
+		s.index.RUnlock()
+		_, last, err = index.searchFile(s.files, buffer, entries, below)
+		s.index.RLock()
+		if cuts == index.cuts {
+			return last, err
+		}
+	}
+	_, last, err = index.search(s.files, buffer, below)
+	return last, err
 }
 
 // lookupTime returns the greatest time index entry below timestamp, or the segment's beginning. All
@@ -260,11 +275,9 @@ func (s *segment) lookup(below func([]byte) bool) (offsetEntry, error) {
 func (s *segment) lookupTime(timestamp int64) (timeEntry, error) {
 	buffer := searchBuffers.Get().(*searchBuffer)
 	defer searchBuffers.Put(buffer)
-	s.index.RLock()
-	_, entry, err := s.index.times.search(s.files, buffer, func(entry []byte) bool {
+	entry, err := s.search(&s.index.times, buffer, func(entry []byte) bool {
 		return int64(binary.BigEndian.Uint64(entry)) < timestamp
 	})
-	s.index.RUnlock()
 	if err != nil || entry == nil {
 		return timeEntry{timestamp: record.NoTimestamp, offset: s.base}, err
 	}

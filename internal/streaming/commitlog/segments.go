@@ -23,6 +23,7 @@ type segmentSet struct {
 	highWatermark cluster.Offset
 	unstable      cluster.Offset // first offset of the oldest pending transaction
 	hasUnstable   bool
+	fresh         freshRecords
 }
 
 // view is the published state at one moment.

@@ -29,7 +29,9 @@ func (s *Slice) sendfile(conn net.Conn) (sent int64, handled bool, err error) {
 	var sendErr error
 	waitErr := raw.Write(func(target uintptr) (done bool) {
 		for sent < int64(s.size) {
+			turn := s.turnFor(position, s.size-int(sent))
 			n, err := unix.Sendfile(int(target), source, &position, s.size-int(sent))
+			turn.end()
 			sent += int64(max(n, 0))
 			switch {
 			case err == unix.EINTR:

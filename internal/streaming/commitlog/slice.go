@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -27,6 +28,7 @@ type Slice struct {
 	examiner    *examiner            // the log's
 	aborted     []AbortedTransaction // of a LentSlice
 	mayWait     bool                 // as its Reader
+	turns       *queue.Turns         // for reads of file; nil: the records are fresh
 }
 
 func emptySlice(at cluster.Offset) *Slice { return &Slice{first: at, next: at} }
@@ -62,7 +64,7 @@ func (s *Slice) ReadAt(p []byte, offset int64) (int, error) {
 	if s.apart != nil {
 		return s.apart.ReadAt(p, offset)
 	}
-	return s.file.ReadAt(p, s.position+offset)
+	return sliceFile{s}.ReadAt(p, s.position+offset)
 }
 
 // ReadAll reads the bytes.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
@@ -17,11 +19,24 @@ type TimestampOffset struct {
 
 // OffsetForTimestamp finds the first record whose timestamp is at least timestampMs.
 func (r Reader) OffsetForTimestamp(timestampMs int64) (found TimestampOffset, ok bool, err error) {
-	err = r.retryAfterScan(func() error {
+	err = r.search(func() error {
 		found, ok, err = r.Log.published.offsetForTimestamp(timestampMs)
 		return err
 	})
 	return found, ok, err
+}
+
+// search runs a search by time, which can read any segment.
+func (r Reader) search(f func() error) error {
+	if !r.MayWait {
+		return ErrWouldWait
+	}
+	turn, ok := r.takeTurn(func() bool { return false })
+	if !ok {
+		return kerr.RequestTimedOut
+	}
+	defer turn.end()
+	return r.retryAfterScan(f)
 }
 
 func (set *segmentSet) offsetForTimestamp(timestampMs int64) (found TimestampOffset, ok bool, err error) {
@@ -52,14 +67,14 @@ func (set *segmentSet) offsetForTimestamp(timestampMs int64) (found TimestampOff
 
 // MaxTimestampOffset finds the first record with the largest timestamp.
 func (r Reader) MaxTimestampOffset() (found TimestampOffset, ok bool, err error) {
-	err = r.retryAfterScan(func() error {
-		found, ok, err = r.Log.published.maxTimestampOffset(r.MayWait)
+	err = r.search(func() error {
+		found, ok, err = r.Log.published.maxTimestampOffset()
 		return err
 	})
 	return found, ok, err
 }
 
-func (set *segmentSet) maxTimestampOffset(mayWait bool) (found TimestampOffset, ok bool, err error) {
+func (set *segmentSet) maxTimestampOffset() (found TimestampOffset, ok bool, err error) {
 	now := set.view()
 	largest := record.NoTimestamp
 	for _, s := range now.segments[now.floor(now.start):] {
@@ -74,9 +89,6 @@ func (set *segmentSet) maxTimestampOffset(mayWait bool) (found TimestampOffset, 
 	}
 	if found, ok, err = set.offsetForTimestamp(largest); ok || err != nil {
 		return found, ok, err
-	}
-	if !mayWait {
-		return found, false, ErrWouldWait
 	}
 	if largest, err = set.largestOfRecords(now); largest < 0 || err != nil {
 		return found, false, err

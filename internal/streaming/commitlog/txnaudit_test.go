@@ -328,7 +328,7 @@ func TestReaderThatMayNotWaitAuditsNothing(t *testing.T) {
 		mayWait bool
 		want    error
 	}{{false, ErrWouldWait}, {false, ErrWouldWait}, {true, nil}, {false, nil}} {
-		slice, err := Reader{Log: l, MayWait: step.mayWait}.ReadRecords(0, 1, l.LastStableOffset(), true)
+		slice, err := Reader{Log: l, MayWait: step.mayWait}.read(0, 1, l.LastStableOffset(), true)
 		must.NoError(t, err)
 		if _, err := slice.AbortedTransactions(); !errors.Is(err, step.want) {
 			t.Errorf("%+v: %v", step, err)

@@ -222,6 +222,10 @@ func (s *Slice) AbortedTransactions() ([]AbortedTransaction, error) {
 	if len(s.segments) == 0 {
 		return s.aborted, nil
 	}
+	defer nextTurn(s.turns, func() bool {
+		hasIndex := func(other *segment) bool { return other.hasTxnIndex.Load() }
+		return s.examiner.checker.audited.firstMissing(s.first) >= s.next && !slices.ContainsFunc(s.segments, hasIndex)
+	}).end()
 	return s.examiner.abortedIn(s.segments, s.first, s.next, s.mayWait)
 }
 

@@ -22,7 +22,8 @@
 // There is one goroutine for the timing wheel, one for the ticker (pauses, ISR checks), one for the
 // AlterPartition channel, one for repairs, and one for each fetcher. No partition and no waiting
 // request has its own. A waiting request is an entry in the wheel and in its partitions' lists, and
-// the goroutine that makes the awaited change completes it. The simulator has no goroutines. It runs
+// the goroutine that makes the awaited change completes it. Tasks answer crowds of consumers, and requests
+// that may wait for a disk. The simulator has no goroutines. It runs
 // some loops as coroutines, and calls the steps of the others (Stepped).
 //
 // # The right to lead

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"slices"
 	"sync"
 
 	"understudy/internal/streaming/partition"
@@ -44,19 +45,49 @@ func (e *effects) run() {
 	for _, submission := range e.changes {
 		submission.host.submit(submission.change)
 	}
-	// A fetch is listed for each of its partitions that had an event, and looks at all of them.
-	for _, op := range e.fetches {
-		op.due.Store(true)
-	}
-	for _, op := range e.fetches {
-		if op.due.Swap(false) {
-			op.wake()
-		}
-	}
+	wakeFetches(e.fetches)
 	clear(e.released)
 	clear(e.deleted)
 	clear(e.changes)
 	clear(e.fetches)
 	e.released, e.deleted, e.changes, e.fetches = e.released[:0], e.deleted[:0], e.changes[:0], e.fetches[:0]
 	effectsPool.Put(e)
+}
+
+// directWakesMax is how many consumers the goroutine of an event answers itself. A producer or a follower waits for it.
+const directWakesMax = 8
+
+// wakeFetches wakes each fetch once. A fetch is listed for each of its partitions that had an event, and looks at all of them.
+func wakeFetches(ops []*fetchOp) {
+	consumers := ops[:0]
+	for _, op := range ops {
+		if op.isFollower() {
+			op.due.Store(true)
+		}
+	}
+	for _, op := range ops {
+		if op.isFollower() {
+			op.wakeIfDue()
+		} else if !op.due.Swap(true) {
+			consumers = append(consumers, op)
+		}
+	}
+	if len(consumers) <= directWakesMax {
+		wakeEach(consumers)
+		return
+	}
+	crowd := slices.Clone(consumers)
+	crowd[0].m.inTask(func() { wakeEach(crowd) })
+}
+
+func wakeEach(ops []*fetchOp) {
+	for _, op := range ops {
+		op.wakeIfDue()
+	}
+}
+
+func (op *fetchOp) wakeIfDue() {
+	if op.due.Swap(false) {
+		op.wake()
+	}
 }

@@ -25,8 +25,11 @@ type fetchOp struct {
 	request  FetchRequest
 	done     func([]FetchResult)
 	answered atomic.Bool
-	due      atomic.Bool // an event has happened, and no goroutine has begun to wake the op
-	inTask   atomic.Bool // see respond
+	due      atomic.Bool  // an event has happened, and no goroutine has begun to wake the op
+	inTask   atomic.Bool  // see respond
+	waiting  atomic.Bool  // wait has linked the op
+	recounts atomic.Int32 // see recount
+	ticket   commitlog.Ticket
 	entry    wheelEntry
 	waiters  []waiter  // by part; linked while the op waits
 	added    []*waiter // of parts that a session added while the op waits
@@ -64,22 +67,57 @@ func (op *fetchOp) onlyRecords() bool { return op.request.Caller == Client && !o
 // block. cancel ends the wait, because the connection was closed; it may be called at any time.
 func (m *Manager) Fetch(request FetchRequest, done func([]FetchResult)) (cancel func()) {
 	op := &fetchOp{m: m, request: request, done: done}
+	op.ticket.OfBroker = request.Caller == Broker || (op.isFollower() && !request.UnverifiedSender)
 	if op.isFollower() && !request.UnverifiedSender {
 		m.activity.fetched(request.Replica, m.now())
 	}
 	effects := takeEffects()
-	session := request.Session
-	if session != nil {
+	if session := request.Session; session != nil {
 		session.begin(&op.request, m.now())
 	}
 	views := op.look(op.request.Parts, true, effects)
 	// The acknowledgements that this follower's progress releases leave before its own response.
 	effects.run()
-	if op.onlyRecords() {
-		op.findEmpty(views)
+	if op.decidesByDisk(views) {
+		m.inTask(func() { op.answerOrWait(views, true) })
+	} else {
+		op.answerOrWait(views, false)
 	}
-	if request.MinBytes > 1 {
-		op.findPlaces(views)
+	return op.cancel
+}
+
+// inTask runs work for which the caller must not wait. A manager that closes starts no task.
+func (m *Manager) inTask(work func()) {
+	if m.right.closed.Load() {
+		work()
+	} else {
+		m.background.Do(work)
+	}
+}
+
+// decidesByDisk reports whether only old records can show if the fetch has to wait.
+func (op *fetchOp) decidesByDisk(views []view) bool {
+	for i := range views {
+		v, from := &views[i], op.request.Parts[i].FetchOffset
+		if v.err != nil || v.remote || v.limit <= from {
+			continue
+		}
+		reads := op.request.MinBytes > 1 || (op.onlyRecords() && v.host.log.Compacted())
+		if reads && !v.host.log.IsFresh(from) {
+			return true
+		}
+	}
+	return false
+}
+
+// answerOrWait follows the first look. mayWait, here and below, says that the goroutine may wait for a disk.
+func (op *fetchOp) answerOrWait(views []view, mayWait bool) {
+	m, session := op.m, op.request.Session
+	if op.onlyRecords() {
+		op.findEmpty(views, mayWait)
+	}
+	if op.request.MinBytes > 1 {
+		op.findPlaces(views, mayWait)
 	}
 	if session != nil {
 		views = op.leaveQuiet(views)
@@ -87,20 +125,35 @@ func (m *Manager) Fetch(request FetchRequest, done func([]FetchResult)) (cancel 
 	parts := op.request.Parts
 	remote := m.tier != nil && slices.ContainsFunc(views, func(v view) bool { return v.remote })
 	if remote { // as in Kafka
-		op.request.MaxWait, op.request.MinBytes = m.tier.FetchWait(), max(request.MinBytes, 1)
+		op.request.MaxWait, op.request.MinBytes = m.tier.FetchWait(), max(op.request.MinBytes, 1)
 	}
-	if op.request.MaxWait <= 0 || (len(parts) == 0 && session == nil) || m.right.closed.Load() || op.canComplete(parts, views) {
+	state := complete
+	if op.request.MaxWait > 0 && (len(parts) > 0 || session != nil) && !m.right.closed.Load() {
+		state = op.progress(parts, views, mayWait)
+	}
+	if state == complete {
 		op.answer(parts, views)
-		return func() {}
+		return
 	}
 	if !op.wait(views) {
 		op.answer(parts, op.look(parts, false, nil))
-		return func() {}
+		return
 	}
-	if remote { // a download may have ended before the wait began
+	op.waiting.Store(true)
+	switch {
+	case op.ticket.HasLeft():
+		op.expire()
+	case remote, state == uncounted: // a download may have ended before the wait began
 		op.wake()
 	}
-	return op.expire
+}
+
+// cancel ends the waits for the disk and for records.
+func (op *fetchOp) cancel() {
+	op.ticket.Leave()
+	if op.waiting.Load() {
+		op.expire()
+	}
 }
 
 // look inspects every part. It records a follower's progress only on the first look: the offsets
@@ -259,40 +312,53 @@ func (op *fetchOp) agreesDespiteEpochCache(h *hosted, part *FetchPart) (agrees, 
 	return err == nil && epoch == part.LastFetchedEpoch, errors.Is(err, commitlog.ErrWouldWait)
 }
 
-// canComplete reports whether the fetch can be answered now: with an error that no LeaderAndIsr
-// will resolve, a divergence, a nearer replica, or enough bytes.
-func (op *fetchOp) canComplete(parts []FetchPart, views []view) bool {
-	available := 0
+// fetchProgress says whether a fetch can be answered before its time is over.
+type fetchProgress uint8
+
+const (
+	incomplete fetchProgress = iota
+	uncounted                // only the disk can tell
+	complete                 // with an error that no LeaderAndIsr will resolve, a divergence, a nearer replica, or enough bytes
+)
+
+func (op *fetchOp) progress(parts []FetchPart, views []view, mayWait bool) fetchProgress {
+	available, state := 0, incomplete
 	for i := range views {
 		v := &views[i]
 		if (v.err != nil && !v.awaited) || v.diverging != nil || v.nearReader != nil {
-			return true
+			return complete
 		}
 		part := &parts[i]
 		if v.err != nil || v.limit <= max(part.FetchOffset, part.emptyUpTo) || v.withheld || v.remote {
 			continue
 		}
 		if op.request.MinBytes <= 1 {
-			return true
+			return complete
 		}
-		available += op.sizeOf(part, v)
-		if available >= int(op.request.MinBytes) {
-			return true
+		size, err := op.sizeOf(part, v, mayWait)
+		available += size
+		if errors.Is(err, commitlog.ErrWouldWait) {
+			state = uncounted
+		} else if err != nil || available >= int(op.request.MinBytes) {
+			return complete
 		}
 	}
-	return op.request.MinBytes <= 0 || (op.m.tier != nil && op.remoteIsReady(parts, views))
+	if op.request.MinBytes <= 0 || (op.m.tier != nil && op.remoteIsReady(parts, views)) {
+		return complete
+	}
+	return state
 }
 
 // findEmpty finds the parts of which compaction has left only batches without records. The consumer
 // waits for new records, like at the end of the log, and is led there when its time is over. If it
 // were led there immediately, kafkajs would ask for one offset after the other, without a pause.
-func (op *fetchOp) findEmpty(views []view) {
+func (op *fetchOp) findEmpty(views []view, mayWait bool) {
 	for i := range views {
 		v, part := &views[i], &op.request.Parts[i]
 		if v.err != nil || v.remote || v.limit <= part.FetchOffset || !v.host.log.Compacted() {
 			continue
 		}
-		if slice, err := op.read(part, v, 1, true, false); err == nil {
+		if slice, err := op.read(part, v, 1, true, mayWait); err == nil {
 			if slice.IsBridge() {
 				part.emptyUpTo = v.limit
 			}
@@ -302,31 +368,35 @@ func (op *fetchOp) findEmpty(views []view) {
 }
 
 // findPlaces finds the parts' positions in the files, so that later appends can count the available
-// bytes. That may read index files, so only the fetching goroutine does it.
-func (op *fetchOp) findPlaces(views []view) {
+// bytes.
+func (op *fetchOp) findPlaces(views []view, mayWait bool) {
 	for i := range views {
 		if part := &op.request.Parts[i]; views[i].err == nil && !views[i].remote {
-			part.place = views[i].host.log.PlaceOf(part.FetchOffset)
+			part.place = op.reader(&views[i], mayWait).PlaceOf(part.FetchOffset)
 		}
 	}
 }
 
 // sizeOf returns the number of bytes that a part would return.
-func (op *fetchOp) sizeOf(part *FetchPart, v *view) int {
+func (op *fetchOp) sizeOf(part *FetchPart, v *view, mayWait bool) (int, error) {
 	if size, known := v.host.log.BytesBetween(part.place, v.limit); known {
-		return min(size, int(part.MaxBytes))
+		return min(size, int(part.MaxBytes)), nil
 	}
-	slice, err := op.read(part, v, int(part.MaxBytes), true, false)
+	slice, err := op.read(part, v, int(part.MaxBytes), true, mayWait)
 	if err != nil {
-		return int(op.request.MinBytes) // answer now: with the error, or after an examination
+		return 0, err
 	}
 	defer slice.Close()
-	return slice.Size()
+	return slice.Size(), nil
+}
+
+func (op *fetchOp) reader(v *view, mayWait bool) commitlog.Reader {
+	return commitlog.Reader{Log: v.host.log, MayWait: mayWait, Ticket: &op.ticket}
 }
 
 func (op *fetchOp) read(part *FetchPart, v *view, maxBytes int, minOne, mayWait bool) (slice *commitlog.Slice, err error) {
 	log := v.host.log
-	switch reader := (commitlog.Reader{Log: log, MayWait: mayWait}); {
+	switch reader := op.reader(v, mayWait); {
 	case v.remote:
 		return op.m.tier.Read(log, part.FetchOffset, v.limit, maxBytes, minOne, op.onlyRecords(), op.request.Isolation == ReadCommitted)
 	case op.onlyRecords():
@@ -349,18 +419,13 @@ func (op *fetchOp) answer(parts []FetchPart, views []view) {
 }
 
 // respond runs on a connection's reader, or on the goroutine that has woken the fetch: a producer's, or the
-// wheel's. If a log has to be examined first, a task of its own responds. A manager that closes starts none.
+// wheel's. If that could wait for a disk, a task of its own responds.
 func (op *fetchOp) respond(parts []FetchPart, views []view) {
 	if op.tryRespond(parts, views, false) {
 		return
 	}
 	op.inTask.Store(true)
-	task := func() { op.tryRespond(parts, op.lookAnew(parts), true) }
-	if op.m.right.closed.Load() {
-		task()
-	} else {
-		op.m.background.Do(task)
-	}
+	op.m.inTask(func() { op.tryRespond(parts, op.lookAnew(parts), true) })
 }
 
 // tryRespond reads all parts and responds. It reports false if that would wait, but may not.
@@ -390,10 +455,31 @@ func (op *fetchOp) tryRespond(parts []FetchPart, views []view, mayWait bool) boo
 		}
 	}
 	if op.isFollower() {
+		if mayWait {
+			refuseOutdated(parts, views, results)
+		}
 		op.noteSent(views, results)
 	}
 	op.done(results)
 	return true
+}
+
+// refuseOutdated takes back the records of leader epochs that have ended during a wait for the disk. The log may
+// have been truncated, so that they do not follow the follower's.
+func refuseOutdated(parts []FetchPart, views []view, results []FetchResult) {
+	for i := range results {
+		h, result := views[i].host, &results[i]
+		if result.Slice == nil {
+			continue
+		}
+		h.mu.Lock()
+		err := h.replica.CheckEpoch(parts[i].CurrentLeaderEpoch)
+		h.mu.Unlock()
+		if err != nil {
+			_ = result.Slice.Close()
+			result.Slice, result.Err, result.HighWatermark = nil, err, cluster.NoOffset
+		}
+	}
 }
 
 func closeSlices(results []FetchResult) {
@@ -528,13 +614,29 @@ func (op *fetchOp) unlinkLocked() {
 
 // wake is called without locks after an event that the op has waited for.
 func (op *fetchOp) wake() {
+	if op.finishIfComplete(false) == uncounted && op.recounts.Add(1) == 1 {
+		op.m.inTask(op.recount)
+	}
+}
+
+// recount is wake with the disk. One task serves all events in op.recounts.
+func (op *fetchOp) recount() {
+	for events := op.recounts.Load(); events > 0; events = op.recounts.Add(-events) {
+		op.finishIfComplete(true)
+	}
+}
+
+func (op *fetchOp) finishIfComplete(mayWait bool) fetchProgress {
 	if op.answered.Load() {
-		return
+		return complete
 	}
 	parts, views := op.lookAgain()
-	if op.canComplete(parts, views) || op.gotAwaitedRole(views) {
-		op.finish(parts, views)
+	state := op.progress(parts, views, mayWait)
+	if state != complete && !op.gotAwaitedRole(views) {
+		return state
 	}
+	op.finish(parts, views)
+	return complete
 }
 
 // gotAwaitedRole reports whether a partition has got the role that the fetch waited for. Then the

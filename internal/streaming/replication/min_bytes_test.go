@@ -34,6 +34,7 @@ func TestWaitingForMinBytesReadsNoFiles(t *testing.T) {
 	}
 	answered := make(chan []FetchResult, 1)
 	c.brokers[1].manager.Fetch(request, func(results []FetchResult) { answered <- results })
+	c.eventually("the fetch waits", func() bool { return waitersOf(c.brokers[1].manager) == partitions })
 	reads.Store(0)
 	for i := range appends {
 		if len(answered) > 0 || reads.Load() > 0 {
@@ -42,11 +43,11 @@ func TestWaitingForMinBytesReadsNoFiles(t *testing.T) {
 		c.mustProduce(1, t0, "a")
 	}
 	select {
-	case results := <-answered: // by the last append
+	case results := <-answered:
 		for _, result := range results {
 			_ = result.Slice.Close()
 		}
-	default:
+	case <-time.After(time.Minute):
 		t.Fatal("there are as many bytes as were asked for, and the fetch still waits")
 	}
 }

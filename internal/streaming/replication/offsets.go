@@ -118,15 +118,15 @@ const searchers = 16
 // cluster.ConsumerReplica, cluster.DebugReplica or a follower.
 func (m *Manager) ListOffsets(replica cluster.BrokerID, isolation int8, parts []ListOffsetsPart, done func([]ListOffsetsResult)) {
 	results := make([]ListOffsetsResult, len(parts))
-	until := m.background.Now().Add(tierSearchTimeout)
+	ticket, until := new(commitlog.Ticket), m.background.Now().Add(tierSearchTimeout)
 	m.ReadEach(len(parts), searchers, func(i int, mayWait bool) error {
-		results[i] = m.listOffset(replica, isolation, &parts[i], mayWait, until)
+		results[i] = m.listOffset(replica, isolation, &parts[i], ticket, mayWait, until)
 		return results[i].Err
 	}, func() { done(results) })
 }
 
-// ReadEach calls read with 0 to count-1, and then done, without making its caller wait for the
-// examination of a log. If read returns commitlog.ErrWouldWait, a task repeats that call with mayWait,
+// ReadEach calls read with 0 to count-1, and then done, without making its caller wait for a
+// disk. If read returns commitlog.ErrWouldWait, a task repeats that call with mayWait,
 // and continues, with up to limit calls at a time. Other errors are ignored. A manager that closes starts no task.
 func (m *Manager) ReadEach(count, limit int, read func(i int, mayWait bool) error, done func()) {
 	for i := range count {
@@ -141,7 +141,7 @@ func (m *Manager) ReadEach(count, limit int, read func(i int, mayWait bool) erro
 	done()
 }
 
-func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *ListOffsetsPart, mayWait bool, until time.Time) ListOffsetsResult {
+func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *ListOffsetsPart, ticket *commitlog.Ticket, mayWait bool, until time.Time) ListOffsetsResult {
 	none := ListOffsetsResult{Timestamp: -1, Offset: cluster.NoOffset, LeaderEpoch: cluster.NoLeaderEpoch}
 	failed := func(err error) ListOffsetsResult { none.Err = err; return none }
 	if part.Timestamp == cluster.EpochBeginTimestamp {
@@ -199,7 +199,7 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 		last, err := h.lastCopied(mayWait, until)
 		return ListOffsetsResult{Err: err, Timestamp: -1, Offset: last, LeaderEpoch: h.log.EpochForOffset(last)}
 	}
-	found, ok, err := h.search(part.Timestamp, mayWait, until)
+	found, ok, err := h.search(part.Timestamp, ticket, mayWait, until)
 	switch {
 	case err != nil:
 		return failed(err)

@@ -95,8 +95,8 @@ func (op *fetchOp) remoteIsReady(parts []FetchPart, views []view) bool {
 }
 
 // search finds a record by time in both tiers. The local one comes first, because its records can leave it in between.
-func (h *hosted) search(timestampMs int64, mayWait bool, until time.Time) (found commitlog.TimestampOffset, ok bool, err error) {
-	reader, largest := commitlog.Reader{Log: h.log, MayWait: mayWait}, timestampMs == timestampMaximum
+func (h *hosted) search(timestampMs int64, ticket *commitlog.Ticket, mayWait bool, until time.Time) (found commitlog.TimestampOffset, ok bool, err error) {
+	reader, largest := commitlog.Reader{Log: h.log, MayWait: mayWait, Ticket: ticket}, timestampMs == timestampMaximum
 	if largest {
 		found, ok, err = reader.MaxTimestampOffset()
 		timestampMs = found.TimestampMs

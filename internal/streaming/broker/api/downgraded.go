@@ -167,7 +167,8 @@ func (f *fetch) adapt(p *fetched, mayWait bool) error {
 		if f.version >= 2 {
 			magic = 1
 		}
-		if err := p.downgrade(f.h.replicas.BothTiers(commitlog.Reader{Log: log, MayWait: mayWait}), magic); errors.Is(err, commitlog.ErrWouldWait) {
+		reader := commitlog.Reader{Log: log, MayWait: mayWait, Ticket: new(commitlog.Ticket)}
+		if err := p.downgrade(f.h.replicas.BothTiers(reader), magic); errors.Is(err, commitlog.ErrWouldWait) {
 			return err
 		} else if err != nil {
 			p.refuse(err)

@@ -87,7 +87,7 @@ func TestDowngradeExaminesOnlyIfItMayWait(t *testing.T) {
 	must.NoError(t, os.WriteFile(path, segment, 0o600))
 	logs, log = open()
 	defer logs.Close(false)
-	first, err := commitlog.Reader{Log: log}.Read(0, 1, 1, true)
+	first, err := log.Read(0, 1, 1, true)
 	must.NoError(t, err)
 	p := fetched{
 		partition: &replication.SessionPart{Part: replication.FetchPart{MaxBytes: 1}},

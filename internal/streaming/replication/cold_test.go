@@ -1,0 +1,118 @@
+package replication
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
+)
+
+// coldLeader has 20 records from before its start, on a disk whose reads last until thaw is called.
+type coldLeader struct {
+	*testCluster
+	*testBroker
+	reads atomic.Int32
+	thaw  func()
+}
+
+func newColdLeader(t *testing.T) *coldLeader {
+	c := newTestCluster(t, 2, nil)
+	c.kill(2)
+	c.elect(t0, 1, ids(1, 2))
+	c.elect(t0, 1, ids(1))
+	c.fill(20)
+	c.stopCleanly(1)
+	var frozen atomic.Bool
+	thawed := make(chan struct{})
+	l := &coldLeader{testCluster: c, testBroker: c.brokers[1], thaw: sync.OnceFunc(func() { close(thawed) })}
+	t.Cleanup(l.thaw)
+	c.fs = vfs.WithFaults(vfs.OS(), func(op vfs.Operation, _ string) error {
+		if op == vfs.OpRead && frozen.Load() {
+			l.reads.Add(1)
+			<-thawed
+		}
+		return nil
+	})
+	c.restart(1)
+	c.elect(t0, 1, ids(1))
+	frozen.Store(true)
+	return l
+}
+
+func consumerAt(offset cluster.Offset, minBytes int32, maxWait time.Duration) FetchRequest {
+	return FetchRequest{
+		Caller: Client, MinBytes: minBytes, MaxWait: maxWait, MaxBytes: 1 << 20,
+		Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, FetchOffset: offset, MaxBytes: 1 << 20}},
+	}
+}
+
+func (b *testBroker) fetchInto(answers chan<- FetchResult, request FetchRequest) (cancel func()) {
+	return b.manager.Fetch(request, func(results []FetchResult) {
+		closeSlices(results)
+		answers <- results[0]
+	})
+}
+
+func (l *coldLeader) follower() FetchRequest {
+	request := consumerAt(0, 1, 0)
+	request.Caller, request.Replica, request.ReplicaEpoch = Follower, 2, cluster.UnknownBrokerEpoch
+	request.Parts[0].CurrentLeaderEpoch = l.logs.Get(t0).LatestEpoch()
+	return request
+}
+
+func TestColdReadsWaitInLine(t *testing.T) {
+	const consumers = 300
+	l := newColdLeader(t)
+	line, answers := &l.logs.Directories().Find(l.dir).ClientReads, make(chan FetchResult, consumers+1)
+	for i := range int32(consumers) { // half of them want more than there is
+		l.fetchInto(answers, consumerAt(1, 1+i%2<<20, time.Millisecond))
+	}
+	l.eventually("few read", func() bool { return int(l.reads.Load()) == line.Limit && line.Waiting() == consumers-line.Limit })
+
+	l.fetchInto(answers, consumerAt(20, 1, time.Millisecond))
+	<-answers // timers still run
+	l.fetchInto(answers, consumerAt(1, 1, time.Hour))()
+	<-answers // a closed connection leaves the line
+	l.fetchInto(answers, l.follower())
+	l.eventually("the follower passes the line", func() bool { return int(l.reads.Load()) > line.Limit })
+
+	l.thaw()
+	for range consumers + 1 {
+		if result := <-answers; result.Slice == nil {
+			t.Fatalf("no records: %+v", result)
+		}
+	}
+}
+
+func TestALeaderEpochEndsDuringAColdRead(t *testing.T) {
+	l, answers := newColdLeader(t), make(chan FetchResult, 1)
+	l.fetchInto(answers, l.follower())
+	l.eventually("it reads", func() bool { return l.reads.Load() > 0 })
+	l.elect(t0, 1, ids(1))
+	l.thaw()
+	if result := <-answers; result.Slice != nil || !errors.Is(result.Err, kerr.FencedLeaderEpoch) {
+		t.Errorf("%+v", result)
+	}
+}
+
+func TestAProducerDoesNotWaitForACrowd(t *testing.T) {
+	c := newTestCluster(t, 1, nil)
+	c.elect(t0, 1, ids(1))
+	answers := make(chan FetchResult) // no answer ends before the test takes it
+	for range 100 {
+		c.brokers[1].fetchInto(answers, consumerAt(0, 1, time.Hour))
+	}
+	c.mustProduce(1, t0, "a")
+	c.mustProduce(1, t0, "b")
+	for range 100 {
+		if result := <-answers; result.Slice == nil {
+			t.Errorf("no records: %+v", result)
+		}
+	}
+}
