@@ -89,7 +89,7 @@ func TestRetentionPassesOverAnEmptiedSegment(t *testing.T) {
 }
 
 func TestRetentionDoesNotReadAMovedReplica(t *testing.T) {
-	for restarts, allowed := range []int{0, 3} { // the last batch is read after a restart
+	for restarts, allowed := range []int{0, 4} { // after a restart, the last batch is read, and the time index is checked
 		reads, now := 0, newClock(someTime)
 		disk := vfs.WithFaults(vfs.NewMem(), func(op vfs.Operation, path string) error {
 			if op == vfs.OpRead && strings.HasSuffix(path, logSuffix) {

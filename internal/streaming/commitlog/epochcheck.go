@@ -3,6 +3,7 @@ package commitlog
 import (
 	"errors"
 	"io"
+	"slices"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -14,10 +15,11 @@ func (c *checker) rebuildEpochs() error { return c.retryAfterScan(c.readEpochs) 
 
 func (c *checker) readEpochs() error {
 	end := c.published.segments[0].base
+	known := c.epochs.list()
+	var read epochCache             // requests use the log's cache meanwhile
 	if c.published.logStart < end { // the epochs of remote records stay
-		c.epochs.truncateFromEnd(end)
-	} else {
-		c.epochs.clear()
+		read.entries = slices.Clone(known)
+		read.truncateFromEnd(end)
 	}
 	for _, s := range c.published.segments {
 		to := int64(0)
@@ -25,12 +27,12 @@ func (c *checker) readEpochs() error {
 			if position > to { // the damage between them may hold batches of either epoch
 				end = header.BaseOffset()
 			}
-			if epoch := header.LeaderEpoch(); epoch >= 0 && epoch < c.epochs.latest() {
+			if epoch := header.LeaderEpoch(); epoch >= 0 && epoch < read.latest() {
 				if err := c.allowLowerEpochs(); err != nil {
 					return err
 				}
 			}
-			c.epochs.assign(header.LeaderEpoch(), end)
+			read.assign(header.LeaderEpoch(), end)
 			end, to = header.NextOffset(), position+size
 			return nil
 		})
@@ -38,22 +40,66 @@ func (c *checker) readEpochs() error {
 			return err
 		}
 	}
-	c.epochs.markDirty()
+	for _, entry := range known {
+		if entry.start == c.published.end && entry.epoch > read.latest() { // it has no batch yet
+			read.assign(entry.epoch, entry.start)
+		}
+	}
+	c.epochs.replace(read.entries)
 	return nil
 }
 
-// checkEpochs compares the epoch cache with the batches where its epochs begin. Truncation depends
-// on it, and a checkpoint with a wrong digit still parses.
-func (c *checker) checkEpochs() error {
+// confirmEpochAt compares the epoch cache with the batches on both sides of an offset, once, and corrects the
+// cache. A start does that only for the end of the log. The caller holds none of the log's locks.
+func (l *Log) confirmEpochAt(offset cluster.Offset) {
+	c := l.checker
+	if c.epochConfirmedAt(offset) {
+		return
+	}
+	agrees := func(offset cluster.Offset) bool {
+		defer nextTurn(&l.location.dir().BrokerReads, func() bool { return false }).end()
+		_, agrees, err := c.epochAgrees(max(offset, l.LocalStartOffset()))
+		return agrees && err == nil
+	}
+	if agrees(offset-1) && agrees(offset) {
+		c.confirmedEpochs.add(c.confirmedEpochs.generation(), offsetRange{offset - 1, offset + 1})
+		return
+	}
+	l.writer.Lock()
+	defer l.writer.Unlock()
+	if l.Failed() != nil || c.epochConfirmedAt(offset) {
+		return
+	}
+	if err := c.checkEpochs(l.published.start); err != nil {
+		_ = l.location.readError(err) // an unreadable file makes the directory fail
+	}
+	c.confirmedEpochs.reset(0)
+	l.published.hints.clear()
+	l.location.background(taskFiles)
+}
+
+func (c *checker) epochConfirmedAt(offset cluster.Offset) bool {
+	return offset < 0 || c.confirmedEpochs.firstMissing(max(offset-1, 0)) > offset
+}
+
+// KnowsEndOfEpoch reports whether EndOffsetForEpoch answers without the disk.
+func (l *Log) KnowsEndOfEpoch(epoch cluster.LeaderEpoch) bool {
+	_, end := l.epochs.endOffsetFor(epoch, l.EndOffset())
+	return l.checker.epochConfirmedAt(end)
+}
+
+// checkEpochs compares the epoch cache with the batches where its epochs begin, from an offset on. Truncation
+// depends on it, and a checkpoint with a wrong digit still parses.
+func (c *checker) checkEpochs(from cluster.Offset) error {
 	if c.lowerEpochs.exists.Load() {
 		return nil // the cache says nothing of the batches before the last decrease
 	}
-	start, end := c.published.start, c.published.end
+	start, end := max(from, c.published.start), c.published.end
 	offsets := []cluster.Offset{start, end - 1}
 	for _, entry := range c.epochs.list() {
 		offsets = append(offsets, entry.start-1, entry.start)
 	}
-	for _, offset := range offsets {
+	for _, offset := range slices.Compact(offsets) {
 		if offset < start || offset >= end {
 			continue
 		}

@@ -161,6 +161,12 @@ func (c *epochCache) clear() {
 	c.entries = nil
 }
 
+func (c *epochCache) replace(entries []epochEntry) {
+	c.Lock()
+	defer c.Unlock()
+	c.entries, c.dirty = entries, true
+}
+
 // takeDirty returns the content for the checkpoint file if it has to be written.
 func (c *epochCache) takeDirty() (data []byte, dirty bool) {
 	c.Lock()

@@ -231,6 +231,22 @@ func decodeTimeEntry(entry []byte, base cluster.Offset) timeEntry {
 	}
 }
 
+// validPrefix returns how many entries of the file a recovery keeps, and the last of them. valid counts the leading
+// entries of a piece that can be right and were flushed. A crash leaves no long run of those after wrong ones, so
+// the file is read from its end until there is such a run. Readers check the earlier entries, as after a clean stop.
+func (e *entryFile) validPrefix(files *fileCache, valid func(data []byte) int) (count int, last []byte, err error) {
+	for entries := indexBlock; ; entries *= 8 {
+		from := max(e.onDisk-entries, 0)
+		data := make([]byte, (e.onDisk-from)*e.width)
+		if err := e.read(files, data, from); err != nil {
+			return 0, nil, err
+		}
+		if run := valid(data); run >= lastEntries || from == 0 {
+			return from + run, data[max(run-1, 0)*e.width : run*e.width], nil
+		}
+	}
+}
+
 // validOffsetEntries counts the leading entries of an index that can be right: offsets and
 // positions strictly increase and stay within the segment. After a crash, zeros or garbage may
 // follow.

@@ -54,6 +54,8 @@ type checker struct {
 	// audited has the offsets for which the transaction indexes are known to be right. Only the
 	// holder of the writer's lock resets it.
 	audited offsetRanges
+	// confirmedEpochs has the offsets for which the epoch cache is known to be right: see confirmEpochAt.
+	confirmedEpochs offsetRanges
 }
 
 // integrity records which bytes of a segment are known to be right. The bytes that this process has

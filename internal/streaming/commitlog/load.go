@@ -50,6 +50,7 @@ func (l *loader) create() error {
 	l.published.segments = []*segment{first}
 	l.published.setHighWatermarkLocked(0)
 	l.checker.audited.reset(0)
+	l.checker.confirmedEpochs.reset(0)
 	l.log.writer.publishUnstable()
 	return nil
 }
@@ -206,7 +207,12 @@ func (l *loader) fitEpochs(known bool) error {
 	l.loadHistory()
 	l.epochs.truncateFromEnd(l.published.end)
 	l.epochs.truncateFromStart(l.published.logStart)
-	return l.checker.checkEpochs()
+	from := l.published.highWatermark - 1 // elections and the usual truncations depend on these
+	if l.mayHaveRemote() {                // all epochs decide which copies belong to the log
+		from = l.published.start
+	}
+	l.checker.confirmedEpochs.reset(max(from, 0))
+	return l.checker.checkEpochs(from)
 }
 
 // fitTxnIndexes audits the transaction indexes that are visibly wrong, or may have been deleted with
@@ -216,6 +222,9 @@ func (l *loader) fitTxnIndexes() error {
 	now := l.published.view()
 	audited := now.segments[0].base
 	for i, s := range now.segments {
+		if now.endOf(i) < l.log.writer.recoveryPoint && len(l.reindexed) == 0 {
+			continue // nothing has changed here
+		}
 		entries, err := s.abortedEntries()
 		beyond := entriesBelow(entries, now.endOf(i)) < len(entries)
 		if !beyond && !errors.Is(err, ErrCorrupt) && !slices.Contains(l.reindexed, s) {
@@ -757,15 +766,12 @@ func (l *loader) recoverOne(s *segment, trusted cluster.Offset, unclean, last bo
 }
 
 // endOfSegment reads the headers after the last index entry of an intact segment. It returns where
-// the segment ends, and prepares the indexes for appends.
+// the segment ends, and prepares the offset index for appends.
 func (l *loader) endOfSegment(s *segment) (end cluster.Offset, err error) {
 	size := s.size.Load()
 	if size == 0 {
 		s.index.maxKnown = true
 		return s.base, nil
-	}
-	if _, err := s.largestTimestamp(); err != nil {
-		return 0, err
 	}
 	entry, err := s.lookupPosition(size)
 	if err != nil {

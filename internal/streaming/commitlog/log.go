@@ -219,6 +219,11 @@ func (l *Log) LastEpoch() (cluster.LeaderEpoch, cluster.Offset) {
 // EndOffsetForEpoch answers OffsetForLeaderEpoch: it returns the largest known epoch that is not
 // above the given one, and where it ends, or (NoLeaderEpoch, NoOffset). See KIP-101 and KIP-279.
 func (l *Log) EndOffsetForEpoch(epoch cluster.LeaderEpoch) (cluster.LeaderEpoch, cluster.Offset) {
+	found, end := l.epochs.endOffsetFor(epoch, l.EndOffset())
+	if l.checker.epochConfirmedAt(end) {
+		return found, end
+	}
+	l.confirmEpochAt(end)
 	return l.epochs.endOffsetFor(epoch, l.EndOffset())
 }
 

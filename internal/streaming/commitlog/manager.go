@@ -65,8 +65,8 @@ type someLogs struct {
 	damaged atomic.Bool // now or earlier
 }
 
-// Open locks the directories, checks their identity and loads their logs. After an unclean stop, it
-// recovers several logs in parallel. Errors name the directory and what to do.
+// Open locks the directories, checks their identity and loads the logs of all at the same time.
+// Errors name the directory and what to do.
 func Open(config Config) (*Manager, error) {
 	setDefaults(&config)
 	if len(config.Dirs) == 0 {
@@ -151,8 +151,24 @@ func (m *Manager) open() (err error) {
 		m.keepers[d] = newKeeper(m, d)
 	}
 	m.removeDuplicates()
-	for d := range m.dirs.Usable {
-		if err := m.dirs.HandleStartError(d, m.loadAll(d)); err != nil {
+	dirs := slices.Collect(m.dirs.Usable)
+	for _, d := range dirs {
+		if err := m.addFound(d); err != nil {
+			return err
+		}
+	}
+	var group errgroup.Group
+	group.SetLimit(m.threads(len(dirs)))
+	failures := make([]error, len(dirs))
+	for i, d := range dirs {
+		group.Go(func() error {
+			failures[i] = m.loadAll(d)
+			return nil
+		})
+	}
+	_ = group.Wait()
+	for i, d := range dirs {
+		if err := m.dirs.HandleStartError(d, failures[i]); err != nil {
 			return err
 		}
 	}
@@ -175,6 +191,21 @@ func (m *Manager) abandon(d *logdir.Directory) {
 // Directories returns the log directories.
 func (m *Manager) Directories() *logdir.Directories { return &m.dirs }
 
+// addFound adds a log for each folder of a directory, without loading it.
+func (m *Manager) addFound(d *logdir.Directory) error {
+	for _, tp := range slices.SortedFunc(maps.Keys(d.FoundLogs), cluster.TopicPartition.Compare) {
+		if other := m.Get(tp); other != nil {
+			return duplicateError(d.FS, tp, other.location.path(), d.FoundLogs[tp])
+		}
+		m.add(m.newLog(d, tp))
+		d.LogCount.Add(1)
+	}
+	return nil
+}
+
+// loadingThreads is how many logs of a directory are loaded at the same time after a clean stop. Each needs a few small reads.
+const loadingThreads = 8
+
 // loadAll loads the logs of a directory with several threads. It removes the mark of a clean
 // shutdown before it changes anything, so that the next start checks everything again after a
 // crash.
@@ -184,15 +215,13 @@ func (m *Manager) loadAll(d *logdir.Directory) error {
 	}
 	began := m.config.Now()
 	var group errgroup.Group
-	group.SetLimit(max(m.config.RecoveryThreads, 1))
-	for _, tp := range slices.SortedFunc(maps.Keys(d.FoundLogs), cluster.TopicPartition.Compare) { // in order, so that a simulation can be repeated
-		path := d.FoundLogs[tp]
-		if m.mu.logs[tp] != nil {
-			return errors.Join(duplicateError(d.FS, tp, m.mu.logs[tp].location.path(), path), group.Wait())
-		}
-		l := m.newLog(d, tp)
-		m.add(l)
-		d.LogCount.Add(1)
+	threads := max(m.config.RecoveryThreads, 1)
+	if d.CleanShutdown {
+		threads = max(threads, m.threads(loadingThreads))
+	}
+	group.SetLimit(threads)
+	for l := range m.keepers[d].logs {
+		tp := l.location.tp
 		group.Go(func() error {
 			recoveryPoint, _ := d.RecoveryPoints.Get(tp)
 			start, _ := d.StartOffsets.Get(tp)

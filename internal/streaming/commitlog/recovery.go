@@ -133,18 +133,17 @@ func (l *loader) trustedStart(s *segment, reader *batchReader, recoveryPoint clu
 	if int64(s.index.offsets.onDisk)*offsetEntrySize > indexBytesMax {
 		return 0, nil
 	}
-	data := make([]byte, s.index.offsets.onDisk*offsetEntrySize)
-	if err := s.index.offsets.read(l.location.files, data, 0); err != nil {
+	count, last, err := s.index.offsets.validPrefix(l.location.files, func(data []byte) int {
+		count := validOffsetEntries(data, s.base, reader.limit)
+		for count > 0 && decodeOffsetEntry(data[(count-1)*offsetEntrySize:], s.base).offset >= recoveryPoint {
+			count--
+		}
+		return count
+	})
+	if count == 0 {
 		return 0, err
 	}
-	count := validOffsetEntries(data, s.base, reader.limit)
-	for count > 0 && decodeOffsetEntry(data[(count-1)*offsetEntrySize:], s.base).offset >= recoveryPoint {
-		count--
-	}
-	if count == 0 {
-		return 0, nil
-	}
-	entry := decodeOffsetEntry(data[(count-1)*offsetEntrySize:], s.base)
+	entry := decodeOffsetEntry(last, s.base)
 	header, _, err := reader.check(entry.position)
 	if err != nil && !errors.Is(err, ErrCorrupt) {
 		return 0, err
@@ -166,11 +165,11 @@ func (l *loader) trustedStart(s *segment, reader *batchReader, recoveryPoint clu
 // trustTimes cuts the time index to the entries up to an offset, and takes the largest
 // timestamp from it.
 func (l *loader) trustTimes(s *segment, bound cluster.Offset) error {
-	data := make([]byte, s.index.times.onDisk*timeEntrySize)
-	if err := s.index.times.read(l.location.files, data, 0); err != nil {
+	count, _, err := s.index.times.validPrefix(l.location.files, func(data []byte) int { return validTimeEntries(data, s.base, bound) })
+	if err != nil {
 		return err
 	}
-	if err := s.index.times.truncate(l.location.files, validTimeEntries(data, s.base, bound)); err != nil {
+	if err := s.index.times.truncate(l.location.files, count); err != nil {
 		return err
 	}
 	s.index.Lock()

@@ -15,6 +15,9 @@ import (
 // (Kafka: UnifiedLog.maybeRoll).
 func (w *writer) maybeRoll(incoming int64, first, last cluster.Offset, maxTimestamp int64, config *LogConfig, nowMs int64) (*segment, error) {
 	active := w.published.active()
+	if err := w.learnLargestTimestamp(active); err != nil {
+		return nil, err
+	}
 	due, err := w.rollDue(active, incoming, last, maxTimestamp, config, nowMs)
 	if err != nil {
 		return nil, err
@@ -85,6 +88,18 @@ func (w *writer) jitter(config *LogConfig) int64 {
 		return 0
 	}
 	return int64(uint32(cluster.JavaStringHash(w.location.tp.String()))) % jitterMax
+}
+
+// learnLargestTimestamp prepares the time index of a segment that existed at start for appends.
+func (w *writer) learnLargestTimestamp(active *segment) error {
+	err := w.checker.retryAfterScan(func() error {
+		_, err := active.largestTimestamp()
+		return err
+	})
+	if err != nil {
+		return w.location.readError(err)
+	}
+	return nil
 }
 
 // learnFirstTimestamp reads the header of the first batch, for a segment that existed at start.

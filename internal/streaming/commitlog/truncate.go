@@ -24,6 +24,7 @@ func (l *Log) TruncateTo(offset cluster.Offset) error {
 	if offset < 0 {
 		return fmt.Errorf("commitlog: truncate %s to negative offset %d: %w", l.location.tp, offset, kerr.OffsetOutOfRange)
 	}
+	l.confirmEpochAt(offset) // the epoch before it becomes the last one
 	return l.examiner.retryAfterScan(func() error { return l.truncateTo(offset) })
 }
 

@@ -272,6 +272,9 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 		return commitlog.ErrWouldWait
 	}
 	if part.LastFetchedEpoch != cluster.NoLeaderEpoch && !agrees {
+		if !op.inTask.Load() && !h.log.KnowsEndOfEpoch(part.LastFetchedEpoch) {
+			return commitlog.ErrWouldWait
+		}
 		endOf, comparableFrom := (*commitlog.Log).EndOffsetForEpoch, v.logStart
 		if op.isFollower() { // before it deletes its records below the start, it learns whether this log has had them
 			endOf, comparableFrom = (*commitlog.Log).EndOffsetInHistory, 0
@@ -424,8 +427,15 @@ func (op *fetchOp) respond(parts []FetchPart, views []view) {
 	if op.tryRespond(parts, views, false) {
 		return
 	}
-	op.inTask.Store(true)
-	op.m.inTask(func() { op.tryRespond(parts, op.lookAnew(parts), true) })
+	op.m.inTask(func() {
+		for i := range views {
+			if errors.Is(views[i].err, commitlog.ErrWouldWait) { // so that it reads without the partition's lock
+				views[i].host.log.EndOffsetForEpoch(parts[i].LastFetchedEpoch)
+			}
+		}
+		op.inTask.Store(true)
+		op.tryRespond(parts, op.lookAnew(parts), true)
+	})
 }
 
 // tryRespond reads all parts and responds. It reports false if that would wait, but may not.

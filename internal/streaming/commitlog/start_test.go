@@ -1,0 +1,126 @@
+package commitlog
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"understudy/internal/checks/must"
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/record"
+)
+
+// meteredFS counts the reads of segments and their indexes.
+type meteredFS struct {
+	vfs.FS
+	reads, bytes atomic.Int64
+}
+
+type meteredFile struct {
+	vfs.File
+	of *meteredFS
+}
+
+func (m *meteredFS) OpenFile(path string) (vfs.File, error) {
+	file, err := m.FS.OpenFile(path)
+	return meteredFile{file, m}, err
+}
+
+func (f meteredFile) ReadAt(p []byte, at int64) (int, error) {
+	f.of.reads.Add(1)
+	f.of.bytes.Add(int64(len(p)))
+	return f.File.ReadAt(p, at)
+}
+
+// electedOften returns the disks after a clean stop and after a kill. Each leader epoch has 100 committed batches.
+func electedOften(t *testing.T, epochs int) (stopped, killed *vfs.Mem) {
+	stopped = vfs.NewMem()
+	m, config := openManager(t, testConfig(stopped, testDir)), DefaultLogConfig()
+	config.IndexIntervalBytes = 1
+	l := openLog(t, m, config)
+	for i := range 100 * epochs {
+		_, err := l.AppendLeader(batchOf(t, idempotent(7, 0, int32(i)), int64(i), "x"), AppendOptions{LeaderEpoch: cluster.LeaderEpoch(i / 100 * 2)})
+		must.NoError(t, err)
+	}
+	l.SetHighWatermark(l.EndOffset())
+	must.NoError(t, m.Close(true))
+	killed = stopped.Clone()
+	must.NoError(t, killed.Remove(testDir+"/"+cleanShutdownName))
+	return stopped, killed
+}
+
+func TestAStartDoesNotCostWhatIsStored(t *testing.T) {
+	cost := func(disk vfs.FS) [2]int64 {
+		metered := &meteredFS{FS: disk}
+		openManager(t, testConfig(metered, testDir))
+		return [2]int64{metered.reads.Load(), metered.bytes.Load()}
+	}
+	stopped, killed := electedOften(t, 5)
+	largeStopped, largeKilled := electedOften(t, 50)
+	if small, large := cost(stopped), cost(largeStopped); small != large || small[0] > 6 {
+		t.Errorf("reads and bytes after a stop: %v, and %v for ten times the records", small, large)
+	}
+	if small, large := cost(killed), cost(largeKilled); small != large {
+		t.Errorf("reads and bytes after a kill: %v, and %v for ten times the records", small, large)
+	}
+}
+
+func TestAWrongEpochCheckpointIsFoundAtItsFirstUse(t *testing.T) {
+	stopped, _ := electedOften(t, 4)
+	right := []epochEntry{{0, 0}, {2, 100}, {4, 200}, {6, 300}}
+	for _, wrong := range []epochEntry{{2, 90}, {2, 110}, {1, 100}, {3, 100}} {
+		open := func() *Log {
+			disk, entries := stopped.Clone(), slices.Clone(right)
+			entries[1] = wrong
+			must.NoError(t, vfs.WriteFile(disk, testDir+"/songs-0/"+epochCheckpointName, encodeEpochs(entries), true))
+			l := reopened(t, disk)
+			must.NoError(t, l.AssignEpoch(8, 400))
+			return l
+		}
+		for asked := range cluster.LeaderEpoch(8) {
+			l := open()
+			epoch, end := l.EndOffsetForEpoch(asked)
+			if want := right[asked/2]; epoch != want.epoch || end != want.start+100 || l.LatestEpoch() != 8 {
+				t.Errorf("with %v, epoch %d is %d and ends at %d; the latest is %d", wrong, asked, epoch, end, l.LatestEpoch())
+			}
+		}
+		l := open()
+		must.NoError(t, l.TruncateTo(105))
+		if l.LatestEpoch() != 2 {
+			t.Errorf("with %v, a truncated log ends in epoch %d", wrong, l.LatestEpoch())
+		}
+		if got := readValues(t, open(), 0, 400, 1000); len(got) != 400 {
+			t.Errorf("with %v, %d records are served", wrong, len(got))
+		}
+	}
+}
+
+func TestDirectoriesAreLoadedTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := testConfig(vfs.NewMem(), testDir)
+		config.Dirs, config.RecoveryThreads = []string{"/a", "/b", "/c"}, 1
+		m := openManager(t, config)
+		for number := range int32(6) {
+			l, err := m.GetOrCreate(cluster.TopicPartition{Topic: "t", Partition: number}, cluster.TopicID{1}, DefaultLogConfig(), true)
+			must.NoError(t, err)
+			mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "x"))
+		}
+		must.NoError(t, m.Close(true))
+		var all sync.WaitGroup
+		all.Add(6)
+		config.FS = vfs.WithFaults(config.FS, func(op vfs.Operation, path string) error {
+			if op == vfs.OpRead && strings.HasSuffix(path, epochCheckpointName) {
+				all.Done()
+				all.Wait()
+			}
+			return nil
+		})
+		if logs := openManager(t, config).All(); len(logs) != 6 {
+			t.Errorf("%d logs", len(logs))
+		}
+	})
+}
