@@ -124,6 +124,9 @@ func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInf
 // batch is a duplicate, done is true and info is the answer.
 func (w *writer) checkProducer(batch record.Batch, config *LogConfig, options AppendOptions) (info AppendInfo, done bool, err error) {
 	if options.Origin == Client {
+		if err := w.producers.completeWindow(batch); err != nil {
+			return AppendInfo{}, false, err
+		}
 		if original, ok := w.producers.table.Duplicate(batch); ok {
 			info = AppendInfo{First: original.FirstOffset(), Last: original.LastOffset, Duplicate: true,
 				LogAppendTimeMs: record.NoTimestamp, MaxTimestampMs: original.Timestamp,
@@ -284,6 +287,7 @@ func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, con
 
 	w.location.appended(int64(len(data)), last+1-record.Batch(data).BaseOffset())
 	w.unflushed += int64(len(data))
+	w.producers.sinceSnapshot += int64(len(data))
 	if w.unflushed >= w.flushBytes && !w.flushAsked {
 		w.flushAsked = true
 		w.location.background(taskFlush)

@@ -11,7 +11,7 @@ import (
 )
 
 // Flush makes everything appended so far durable. It moves the recovery point together with a
-// producer snapshot, and a restart after a crash begins at both.
+// producer snapshot, and a restart after a crash begins at both. Very many producers get fewer snapshots.
 func (l *Log) Flush() error {
 	if err := l.Failed(); err != nil {
 		return err
@@ -33,6 +33,11 @@ func (l *Log) flush(closing bool) error {
 	}
 	if err := l.location.syncSegments(plan.segments, true); err != nil {
 		return l.location.failUnlessFull(err) // the creation of an index; a failed fsync never counts as full
+	}
+	if plan.older != "" {
+		if err := syncPath(l.location.files.fs, l.location.filePath(plan.older)); err != nil {
+			return l.location.fail(err)
+		}
 	}
 	if plan.snapshot != nil {
 		path := l.location.filePath(offsetName(plan.target, snapshotSuffix))
@@ -69,7 +74,8 @@ type flushPlan struct {
 	target   cluster.Offset
 	segments []*segment
 	inactive []*segment
-	snapshot []byte // nil if there is one at target already
+	snapshot []byte // nil if there is one at target already, or older serves
+	older    string // the snapshot at which a recovery begins instead; a roll has not fsynced it
 }
 
 func (l *Log) planFlush(closing bool) (flushPlan, error) {
@@ -92,8 +98,12 @@ func (l *Log) planFlush(closing bool) (flushPlan, error) {
 			plan.inactive = append(plan.inactive, s)
 		}
 	}
-	if len(w.producers.hidden) == 0 && !slices.Contains(w.producers.snapshots, plan.target) {
-		plan.snapshot = w.producers.table.Snapshot()
+	switch ps := w.producers; {
+	case len(ps.hidden) > 0, slices.Contains(ps.snapshots, plan.target):
+	case closing, len(ps.snapshots) == 0, ps.table.WorthASnapshot(ps.sinceSnapshot):
+		plan.snapshot = ps.snapshot()
+	default:
+		plan.older = offsetName(slices.Max(ps.snapshots), snapshotSuffix)
 	}
 	return plan, nil
 }

@@ -34,16 +34,22 @@ func (r Reader) PlaceOf(offset cluster.Offset) Place {
 		defer turn.end()
 	}
 	at := now.floor(offset)
-	reader := segmentReader{checker: l.checker, segment: now.segments[at], content: now.segments[at], limit: now.limit(at)}
-	var found located
-	err := scan(reader.content, reader.limit, func(scanner *headerScanner) (err error) {
-		found, _, err = reader.find(scanner, offset)
-		return err
-	})
+	position, err := now.segments[at].positionOf(offset, now.limit(at))
 	if err != nil {
 		return Place{}
 	}
-	return Place{reader.segment, found.position, truncations}
+	return Place{now.segments[at], position, truncations}
+}
+
+// positionOf returns where the first batch begins that reaches an offset, or limit.
+func (s *segment) positionOf(offset cluster.Offset, limit int64) (int64, error) {
+	reader := segmentReader{content: s, limit: limit}
+	var found located
+	err := scan(s, limit, func(scanner *headerScanner) (err error) {
+		found, _, err = reader.find(scanner, offset)
+		return err
+	})
+	return found.position, err
 }
 
 // knownPlace returns a place that is known without reading a file.

@@ -29,8 +29,9 @@ type Producers struct {
 	table producers.Table
 	// hidden lists the damages whose batches are missing from the table. They may have a
 	// producer's latest batch. While there are any, the log takes no snapshot.
-	hidden    []Damage
-	snapshots []cluster.Offset // of the .snapshot files, ascending
+	hidden        []Damage
+	snapshots     []cluster.Offset // of the .snapshot files, ascending
+	sinceSnapshot int64            // bytes that this process has appended
 }
 
 // Producers returns the log's knowledge of idempotent and transactional producers.
@@ -40,6 +41,7 @@ func (l *Log) Producers() *Producers { return &l.producers }
 func (ps *Producers) List() []producers.State {
 	ps.writing.Lock()
 	defer ps.writing.Unlock()
+	defer ps.location.dir().Computing.Begin().Add(-1)
 	return ps.table.List()
 }
 
@@ -111,7 +113,9 @@ func (ps *Producers) load(end cluster.Offset) error {
 		if newest <= end {
 			data, err := vfs.ReadFile(ps.location.files.fs, ps.location.filePath(offsetName(newest, snapshotSuffix)))
 			if err == nil {
+				computing := ps.location.dir().Computing.Begin()
 				err = ps.table.Restore(data, ps.location.nowMs())
+				computing.Add(-1)
 			}
 			if err == nil {
 				from = max(from, newest)
@@ -122,9 +126,6 @@ func (ps *Producers) load(end cluster.Offset) error {
 		}
 		ps.snapshots = ps.snapshots[:len(ps.snapshots)-1]
 		ps.removeSnapshot(newest)
-	}
-	if err := ps.checker.retryAfterScan(func() error { return ps.completeWindows(from) }); err != nil {
-		return err
 	}
 	if err := ps.checker.retryAfterScan(func() error { return ps.replay(from, end) }); err != nil {
 		return fmt.Errorf("producers of %s: %w", ps.location.tp, err)
@@ -198,40 +199,57 @@ func markerAt(header record.Batch, position, size int64, file io.ReaderAt) (*rec
 	return readMarker(batch)
 }
 
-// windowScanBytes is how far back completeWindows looks.
-const windowScanBytes = 32 << 20
+// A search for a producer's earlier batches goes back by windowScanStep, for at most windowScanBytes.
+const (
+	windowScanStep  = 1 << 20
+	windowScanBytes = 32 << 20
+)
 
-// completeWindows finds the batches that a snapshot of Apache's broker lacks (producers.Earlier).
-func (ps *Producers) completeWindows(from cluster.Offset) error {
-	earlier := ps.table.Incomplete()
-	if len(earlier) == 0 {
+// completeWindow finds the batches that a snapshot of Apache's broker lacks, if a batch may be the retry of one.
+func (ps *Producers) completeWindow(batch record.Batch) error {
+	earlier := ps.table.Lacking(batch)
+	if earlier == nil {
 		return nil
 	}
-	now := view{segments: ps.published.segments}
-	budget := int64(windowScanBytes)
-	first := now.floor(from)
-	var starts []int64
-	for i := first; i >= 0 && budget > 0; i-- {
-		size := now.segments[i].size.Load()
-		entry, err := now.segments[i].lookupPosition(max(size-budget, 0))
-		if err != nil {
-			return err
-		}
-		starts = append(starts, entry.position)
-		budget -= size - entry.position
+	if err := ps.checker.retryAfterScan(func() error { return ps.collect(earlier) }); err != nil {
+		return ps.location.readError(err)
 	}
-	for i := len(starts) - 1; i >= 0; i-- {
-		s := now.segments[first-i]
-		err := walk(s, starts[i], s.size.Load(), func(header record.Batch, _, _ int64, _ io.ReaderAt) error {
-			ps.table.Collect(earlier, header)
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	ps.table.Complete(earlier)
+	earlier.Complete()
 	return nil
+}
+
+func (ps *Producers) collect(earlier *producers.Earlier) error {
+	now, budget := ps.published.view(), int64(windowScanBytes)
+	wanted := func() bool { return budget > 0 && !earlier.Enough() }
+	for i := now.floor(earlier.Before); i >= 0 && wanted(); i-- {
+		s := now.segments[i]
+		to, err := s.positionOf(earlier.Before, now.limit(i))
+		if err != nil {
+			return err
+		}
+		for to > 0 && wanted() {
+			entry, err := s.lookupPosition(to - windowScanStep)
+			if err != nil {
+				return err
+			}
+			err = walk(s, entry.position, to, func(header record.Batch, _, _ int64, _ io.ReaderAt) error {
+				earlier.Collect(header)
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+			budget, to = budget-(to-entry.position), entry.position
+		}
+	}
+	return nil
+}
+
+// snapshot encodes the producers' current state.
+func (ps *Producers) snapshot() []byte {
+	defer ps.location.dir().Computing.Begin().Add(-1)
+	ps.sinceSnapshot = 0
+	return ps.table.Snapshot()
 }
 
 // takeSnapshot writes a snapshot of the producers' current state. The offset names the file.
@@ -240,7 +258,7 @@ func (ps *Producers) takeSnapshot(offset cluster.Offset, durable bool) error {
 		return nil
 	}
 	path := ps.location.filePath(offsetName(offset, snapshotSuffix))
-	if err := vfs.WriteFile(ps.location.files.fs, path, ps.table.Snapshot(), durable); err != nil {
+	if err := vfs.WriteFile(ps.location.files.fs, path, ps.snapshot(), durable); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	ps.addSnapshot(offset)

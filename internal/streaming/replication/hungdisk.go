@@ -90,6 +90,10 @@ func (m *Manager) LongestWrite() (directory string, calls int) {
 	m.disks.mu.Lock()
 	defer m.disks.mu.Unlock()
 	for _, d := range m.disks.all {
+		if m.computesIn(d.directory) {
+			d.NoteProgress()
+			d.syncs.NoteProgress()
+		}
 		if age := max(d.Tick(), d.syncs.Tick()); age > 0 && age >= calls {
 			directory, calls = d.directory, age
 		}
@@ -109,4 +113,13 @@ func (m *Manager) LongestWrite() (directory string, calls int) {
 		}
 	}
 	return directory, calls
+}
+
+// computesIn reports whether writes to a directory may have waited for a processor since the last call, not for the disk.
+func (m *Manager) computesIn(directory string) bool {
+	if m.config.Logs == nil {
+		return false
+	}
+	d := m.config.Logs.Directories().Find(directory)
+	return d != nil && d.Computing.Tick() > 0
 }

@@ -112,3 +112,22 @@ func TestAnFsyncThatProducersAwaitIsFound(t *testing.T) {
 		return calls >= 3 && directory == c.brokers[1].logs.Get(t0).Dir()
 	})
 }
+
+func TestALongComputationIsNoHungDisk(t *testing.T) {
+	b := newTestCluster(t, 1, nil).brokers[1]
+	ageAfter := func(calls int) (age int) {
+		for range calls {
+			_, age = b.manager.LongestWrite()
+		}
+		return age
+	}
+	defer b.manager.disks.of(b.dir).Begin().Add(-1)
+	computing := b.logs.Directories().Find(b.dir).Computing.Begin()
+	if age := ageAfter(20); age != 0 {
+		t.Errorf("during the computation, the write has the age %d", age)
+	}
+	computing.Add(-1)
+	if age := ageAfter(10); age != 10 {
+		t.Errorf("ten calls after it, the write has the age %d", age)
+	}
+}

@@ -1,6 +1,7 @@
 package producers
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -32,12 +33,26 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+const (
+	smallTable = 10_000 // producers whose snapshot costs little
+	// snapshotShare is how many bytes of records justify a byte of a larger snapshot, if each producer has one entry.
+	snapshotShare = 32
+)
+
+// WorthASnapshot reports whether a snapshot is small next to the bytes that were appended since the last one.
+func (t *Table) WorthASnapshot(appended int64) bool {
+	return len(t.producers) <= smallTable || appended >= int64(len(t.producers))*snapshotEntrySize*snapshotShare
+}
+
 // Snapshot returns the content of a .snapshot file.
 func (t *Table) Snapshot() []byte {
 	out := make([]byte, snapshotHeaderSize, snapshotHeaderSize+len(t.producers)*2*snapshotEntrySize)
 	count := uint32(0)
-	for _, id := range slices.Sorted(maps.Keys(t.producers)) {
-		p := t.producers[id]
+	all := slices.AppendSeq(make([]*producer, 0, len(t.producers)), maps.Values(t.producers))
+	if len(all) <= smallTable { // for repeatable files; readers need no order, and appends wait
+		slices.SortFunc(all, func(a, b *producer) int { return cmp.Compare(a.id, b.id) })
+	}
+	for _, p := range all {
 		if p.length == 0 {
 			// The log has seen only a marker in this epoch.
 			out = appendSnapshotEntry(out, p, Batch{record.NoSequence, 0, cluster.NoOffset, p.lastTimestamp}, p.txnFirst)
@@ -106,6 +121,9 @@ func decodeProducers(data []byte, nowMs int64) (map[int64]*producer, error) {
 		p.lastTimestamp, p.seenMs = batch.Timestamp, nowMs
 		if batch.lastSequence >= 0 && batch.offsetDelta >= 0 {
 			p.remember(batch)
+			if p.window[0].firstSequence() != 0 {
+				p.lacking = WindowSize - p.length
+			}
 		}
 	}
 	return producers, nil
@@ -129,45 +147,47 @@ func (t *Table) Restore(snapshot []byte, nowMs int64) error {
 // Clear forgets the producers and their transactions. Guards stay valid.
 func (t *Table) Clear() { t.producers, t.transactions = nil, nil }
 
-// Earlier collects the batches that a snapshot of Apache's broker lacks, by producer. That snapshot
-// has one batch for each producer, and ours has all batches in the window.
-type Earlier map[int64][]Batch
-
-// Incomplete returns an entry for each producer with a single batch that is not its first.
-func (t *Table) Incomplete() Earlier {
-	earlier := make(Earlier)
-	for id, p := range t.producers { // any order: it fills a map
-		if p.length == 1 && p.window[0].firstSequence() != 0 {
-			earlier[id] = nil
-		}
-	}
-	return earlier
+// Earlier collects the batches of one producer that a snapshot of Apache's broker lacks. That snapshot has one
+// batch for each producer, and ours has all batches in the window.
+type Earlier struct {
+	Before cluster.Offset // where the oldest known batch begins
+	of     *producer
+	found  []Batch
 }
 
-// Collect adds a batch of the log to earlier, if it belongs there. Batches come in the order of the log.
-func (t *Table) Collect(earlier Earlier, header record.Batch) {
-	batches, wanted := earlier[header.ProducerID()]
-	if !wanted || header.Control() || header.BaseSequence() == record.NoSequence {
+// Lacking returns nil unless a batch may be the retry of one that the table lacks.
+func (t *Table) Lacking(batch record.Batch) *Earlier {
+	p := t.producers[batch.ProducerID()]
+	if p == nil || p.lacking == 0 || p.epoch != batch.ProducerEpoch() {
+		return nil
+	}
+	oldest := p.window[0]
+	if len(p.carried) > 0 {
+		oldest = p.carried[0]
+	}
+	if behind := record.SubtractSequence(oldest.firstSequence(), batch.BaseSequence()); behind == 0 || behind >= carriedSpan {
+		return nil
+	}
+	return &Earlier{Before: oldest.FirstOffset(), of: p}
+}
+
+// Collect adds a batch of the log, if it belongs there. Batches may come in any order, and repeatedly.
+func (e *Earlier) Collect(header record.Batch) {
+	own := header.ProducerID() == e.of.id && header.ProducerEpoch() == e.of.epoch
+	if !own || header.Control() || header.BaseSequence() == record.NoSequence || header.LastOffset() >= e.Before {
 		return
 	}
-	p := t.producers[header.ProducerID()]
-	if header.ProducerEpoch() != p.epoch || header.LastOffset() >= p.window[0].LastOffset {
-		return
+	at, known := slices.BinarySearchFunc(e.found, header.LastOffset(), func(b Batch, last cluster.Offset) int { return cmp.Compare(b.LastOffset, last) })
+	if !known {
+		e.found = slices.Insert(e.found, at, batchOf(header))
+		e.found = e.found[max(len(e.found)-int(e.of.lacking), 0):]
 	}
-	if len(batches) == WindowSize-1 {
-		batches = slices.Delete(batches, 0, 1)
-	}
-	earlier[header.ProducerID()] = append(batches, batchOf(header))
 }
 
-// Complete puts the collected batches into the producers' windows.
-func (t *Table) Complete(earlier Earlier) {
-	for id, batches := range earlier { // any order: producers are independent
-		p := t.producers[id]
-		newest := p.window[0]
-		p.length = 0
-		for _, batch := range append(batches, newest) {
-			p.remember(batch)
-		}
-	}
+// Enough reports whether still earlier batches are of no use.
+func (e *Earlier) Enough() bool {
+	return len(e.found) == int(e.of.lacking) || (len(e.found) > 0 && e.found[0].firstSequence() == 0)
 }
+
+// Complete gives the collected batches to the producer, which then lacks none.
+func (e *Earlier) Complete() { e.of.carried, e.of.lacking = append(e.found, e.of.carried...), 0 }

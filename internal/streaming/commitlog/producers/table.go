@@ -64,6 +64,8 @@ type producer struct {
 	// window holds the last batches of this epoch, oldest first.
 	window [WindowSize]Batch
 	length int8
+	// lacking is how many batches before the known ones may be retried: see Earlier. It is 0 if length is.
+	lacking int8
 	// carried holds the windows from before the last changes of the leader, oldest first; not on disk. The limit of
 	// batches in flight is one for each connection. So while Java's producer waits for a silent leader, it
 	// sends any number of later batches to the new one. Without this, the retries of the first ones would be out of
@@ -99,6 +101,9 @@ func (p *producer) remember(batch Batch) {
 	if p.length == WindowSize {
 		copy(p.window[:], p.window[1:])
 		p.length--
+		if len(p.carried) == 0 {
+			p.lacking = 0
+		}
 	}
 	p.window[p.length] = batch
 	p.length++
@@ -292,6 +297,7 @@ func (t *Table) Update(header record.Batch, marker *record.Marker, nowMs int64) 
 		t.producers[id] = known
 	}
 	if known.epoch != header.ProducerEpoch() {
+		known.lacking = 0
 		known.epoch, known.length, known.carried = header.ProducerEpoch(), 0, nil
 	}
 	known.loaded = false
