@@ -3,10 +3,13 @@ package commitlog
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
+	"path/filepath"
 	"slices"
 	"time"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -47,18 +50,65 @@ func (m *Manager) runScrubber() {
 			return false
 		}
 	}
-	for {
-		read := int64(0)
-		for _, l := range m.All() {
-			l.examiner.scrub(func(bytes int64) bool {
-				read += bytes
-				return pace(bytes)
-			})
-			if m.stopping() {
-				return
-			}
+	for from := m.readScrubPosition(); !m.stopping(); from = (scrubPosition{}) {
+		if m.scrubFrom(from, pace) == 0 && from == (scrubPosition{}) {
+			pace(0)
 		}
-		if read == 0 && !pace(0) {
+	}
+}
+
+// scrubFrom reads the logs from a position to the last one, and returns the number of bytes.
+func (m *Manager) scrubFrom(from scrubPosition, pace func(bytes int64) bool) (read int64) {
+	noted := int64(0)
+	for _, l := range m.All() {
+		tp, offset := l.location.tp, cluster.Offset(0)
+		if m.stopping() || tp.Compare(from.tp) < 0 {
+			continue
+		}
+		if tp == from.tp {
+			offset = from.offset
+		}
+		l.examiner.scrub(offset, func(bytes int64, next cluster.Offset) bool {
+			read += bytes
+			continues := pace(bytes)
+			if read-noted >= scrubNoteBytes || !continues {
+				noted = read
+				m.writeScrubPosition(scrubPosition{tp, next})
+			}
+			return continues
+		})
+	}
+	return read
+}
+
+// scrubPosition is how far the scrubber has got. A round can take longer than a process lives, so the next one
+// continues with that segment. The file is only a hint: it gets no fsync, and without it a round begins.
+type scrubPosition struct {
+	tp     cluster.TopicPartition
+	offset cluster.Offset
+}
+
+const (
+	scrubPositionName   = "scrub-position" // in the first usable log directory
+	scrubPositionFormat = "0 %s %d %d\n"
+	scrubNoteBytes      = 64 << 20 // between two writes of the file
+)
+
+func (m *Manager) readScrubPosition() scrubPosition {
+	for d := range m.dirs.Usable {
+		var p scrubPosition
+		data, _ := vfs.ReadFile(d.FS, filepath.Join(d.Path, scrubPositionName))
+		if _, err := fmt.Sscanf(string(data), scrubPositionFormat, &p.tp.Topic, &p.tp.Partition, &p.offset); err == nil {
+			return p
+		}
+	}
+	return scrubPosition{}
+}
+
+func (m *Manager) writeScrubPosition(p scrubPosition) {
+	data := fmt.Appendf(nil, scrubPositionFormat, p.tp.Topic, p.tp.Partition, p.offset)
+	for d := range m.dirs.Usable {
+		if vfs.WriteFile(d.FS, filepath.Join(d.Path, scrubPositionName), data, false) == nil {
 			return
 		}
 	}
@@ -68,14 +118,14 @@ func (m *Manager) runScrubber() {
 // this regularly, at a limited rate.
 func (m *Manager) Scrub() {
 	for _, l := range m.All() {
-		l.examiner.scrub(func(int64) bool { return true })
+		l.examiner.scrub(0, func(int64, cluster.Offset) bool { return true })
 	}
 }
 
-// scrub reads the log's inactive segments, examines those in which it finds something wrong, and
-// audits their transaction indexes. It calls pace with the number of bytes read. pace reports whether
-// to continue.
-func (e *examiner) scrub(pace func(bytes int64) bool) {
+// scrub reads the log's inactive segments from an offset on, examines those in which it finds something wrong, and
+// audits their transaction indexes. It calls pace with the number of bytes read, and the offset after them.
+// pace reports whether to continue.
+func (e *examiner) scrub(from cluster.Offset, pace func(bytes int64, next cluster.Offset) bool) {
 	now := e.published.view()
 	segments := now.segments
 	for i, s := range segments {
@@ -83,6 +133,7 @@ func (e *examiner) scrub(pace func(bytes int64) bool) {
 			_ = e.examine(s) // if it cannot be read, the loop below reports that
 		}
 	}
+	segments = segments[now.floor(from):]
 	audited := segments[0].base
 	for _, s := range segments[:len(segments)-1] {
 		if e.location.failure() != nil {
@@ -94,7 +145,7 @@ func (e *examiner) scrub(pace func(bytes int64) bool) {
 				unaudited = 0
 				audited, err = e.auditAll(audited, next)
 			}
-			if !pace(bytes) {
+			if !pace(bytes, next) {
 				return errScrubStopped
 			}
 			return err
