@@ -156,7 +156,7 @@ func (p *partitionsRun) populate(ctx context.Context) error {
 func (p *partitionsRun) fill(ctx context.Context) error {
 	// Not VmRSS: that includes the parts of the program's file that run for the first time.
 	const memory = "RssAnon"
-	before, err := memoryKiB(p.Brokers[0].Process().PID(), memory)
+	before, err := statusFigure(p.Brokers[0].Process().PID(), memory)
 	if err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func (p *partitionsRun) fill(ctx context.Context) error {
 	if err := p.row(ctx, "idle", func(ctx context.Context) error { return fleet.Sleep(ctx, p.idle) }); err != nil {
 		return err
 	}
-	after, err := memoryKiB(p.Brokers[0].Process().PID(), memory)
+	after, err := statusFigure(p.Brokers[0].Process().PID(), memory)
 	if err != nil {
 		return err
 	}

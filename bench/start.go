@@ -171,7 +171,7 @@ func idleMemory(idle time.Duration, processes ...*fleet.Process) (total int, err
 
 func totalKiB(figure string, processes []*fleet.Process) (total int, err error) {
 	for _, process := range processes {
-		resident, err := memoryKiB(process.PID(), figure)
+		resident, err := statusFigure(process.PID(), figure)
 		if err != nil {
 			return 0, err
 		}
@@ -180,16 +180,16 @@ func totalKiB(figure string, processes []*fleet.Process) (total int, err error) 
 	return total, nil
 }
 
-// memoryKiB returns a figure of a process's status.
-func memoryKiB(pid int, figure string) (int, error) {
+// statusFigure returns a figure of a process's status. Those of memory are in KiB.
+func statusFigure(pid int, figure string) (int, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, err
 	}
 	for line := range strings.Lines(string(text)) {
-		var kib int
-		if _, err := fmt.Sscanf(line, figure+": %d kB", &kib); err == nil {
-			return kib, nil
+		var value int
+		if _, err := fmt.Sscanf(line, figure+": %d", &value); err == nil {
+			return value, nil
 		}
 	}
 	return 0, fmt.Errorf("no %s in the process's status", figure)

@@ -125,7 +125,7 @@ func (t *tierRun) startWithLargeCatalog(ctx context.Context) error {
 		}
 		var took, memory pair
 		for node := c.Brokers[0]; len(took[0]) < t.repeat && err == nil; {
-			peak, peakErr := memoryKiB(node.Process().PID(), "VmHWM")
+			peak, peakErr := statusFigure(node.Process().PID(), "VmHWM")
 			stopErr, began := node.Stop(ctx), time.Now()
 			err = errors.Join(peakErr, stopErr, node.Start(ctx), s.awaitCatalog(ctx, node, 1))
 			took.add(0, time.Since(began).Seconds())

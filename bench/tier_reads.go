@@ -117,14 +117,14 @@ func (s *topicStream) readInCrowd(ctx context.Context) error {
 		return err
 	}
 	node, records := s.fleet.Brokers[0], s.stored/int64(s.size)
-	before, beforeErr := memoryKiB(node.Process().PID(), "VmRSS")
+	before, beforeErr := statusFigure(node.Process().PID(), "VmRSS")
 	each, began := records/50, time.Now()
 	err := inParallel(readers, func(i int) error {
 		from := (records - each) * int64(i) / readers
 		return s.connected(node, func(conn net.Conn) error { return s.readRange(ctx, conn, from, from+each) })
 	})
 	rate := megabytesPerSecond(readers*each*int64(s.size), time.Since(began))
-	peak, peakErr := memoryKiB(node.Process().PID(), "VmHWM")
+	peak, peakErr := statusFigure(node.Process().PID(), "VmHWM")
 	if err = errors.Join(err, beforeErr, peakErr); err == nil {
 		pair{{float64(peak-before) / 1024}, {boundMiB}}.print(fmt.Sprintf("%d consumers (%.0f MB/s), MiB more memory", readers, rate), "the key's default")
 	}

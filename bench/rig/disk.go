@@ -1,10 +1,13 @@
 package rig
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -30,6 +33,48 @@ func (d Disk) mount() string { return "mount -o loop,noinit_itable " + d.image()
 
 // Flush writes the page cache to the disk, as the kernel does from time to time.
 func (d Disk) Flush(ctx context.Context) error { return Command(ctx, "sync -f "+string(d)) }
+
+// Remount empties the disk's caches, as a reboot does. Its read-ahead becomes the usual 128 KiB.
+func (d Disk) Remount(ctx context.Context) error {
+	if err := commands(ctx, "umount "+string(d), d.mount()); err != nil {
+		return err
+	}
+	device, err := d.device()
+	if err != nil {
+		return err
+	}
+	return Command(ctx, "blockdev --setra 256 "+device)
+}
+
+func (d Disk) device() (string, error) {
+	mounts, err := os.ReadFile("/proc/self/mounts")
+	for line := range strings.Lines(string(mounts)) {
+		if device, _, found := strings.Cut(line, " "+string(d)+" "); found {
+			return device, nil
+		}
+	}
+	return "", cmp.Or(err, fmt.Errorf("%s is not mounted", d))
+}
+
+// Reads adds up the counters of the disks' devices. Only differences without a Remount between them have a meaning.
+func Reads(disks []Disk) (count, bytes int64, err error) {
+	for _, d := range disks {
+		device, err := d.device()
+		if err != nil {
+			return 0, 0, err
+		}
+		text, err := os.ReadFile("/sys/block/" + filepath.Base(device) + "/stat")
+		if err != nil {
+			return 0, 0, err
+		}
+		var reads, merged, sectors int64
+		if _, err := fmt.Sscan(string(text), &reads, &merged, &sectors); err != nil {
+			return 0, 0, err
+		}
+		count, bytes = count+reads, bytes+sectors*512
+	}
+	return count, bytes, nil
+}
 
 // LosePower drops the writes that have not reached the device. The disk's users must have been killed.
 func (d Disk) LosePower(ctx context.Context) error {
