@@ -247,6 +247,9 @@ func (m *Monitor) tellController(now time.Time) {
 // controller that they reach. The word of other brokers counts later than the controller's own.
 func (m *Monitor) replaceController(now time.Time) {
 	v := m.view
+	if self := v.Broker(m.self); self == nil || self.Epoch != m.local.Epoch {
+		return // the view is from before this session, and its verdicts may be long over
+	}
 	if v.Verdict.Of(m.local.Epoch) != nil || m.standing >= cluster.Isolated || !m.evidence.fitToControl() {
 		return
 	}

@@ -429,3 +429,18 @@ func TestAnOutageDelaysNoReportOfFarWitnesses(t *testing.T) {
 		}
 	}
 }
+
+func TestAVerdictFromBeforeTheSessionDeposesNoController(t *testing.T) {
+	f := newFleet(t, 3)
+	f.at(2).frozen = true
+	f.run(settled)
+	n := f.at(3)
+	local := Local{Epoch: n.registration.Epoch, Controller: 2, Connected: true}
+	if d := n.Step(f.now, f.view, local, nil); len(d.Useless) != 1 {
+		t.Fatalf("in its own session, it deposes %v", d.Useless)
+	}
+	local.Epoch += 100
+	if d := n.Step(f.now, f.view, local, nil); len(d.Useless) > 0 {
+		t.Errorf("in the next one, it deposes %v", d.Useless)
+	}
+}
