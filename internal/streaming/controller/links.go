@@ -36,10 +36,11 @@ func (m *model) handicap(p *partition, id cluster.BrokerID) handicap {
 	return m.linkHandicap(p, id)
 }
 
-// cutFromOnlyFollower reports whether the ISR is two replicas that do not reach each other. The leader may then have
-// acknowledged acks=1 alone for long, without a controller to tell. So it waits for a controller with better links.
+// cutFromOnlyFollower reports whether the ISR has two live members, which do not reach each other. The leader may then
+// have acknowledged acks=1 alone for long, without a controller to tell. So it waits for a controller with better links.
 func (m *model) cutFromOnlyFollower(p *partition) bool {
-	return len(p.state.ISR) == 2 && m.health.Links.Cut(p.state.ISR[0], p.state.ISR[1])
+	live := filter(p.state.ISR, m.live)
+	return len(live) == 2 && m.health.Links.Cut(live[0], live[1])
 }
 
 func (m *model) linkHandicap(p *partition, id cluster.BrokerID) handicap {

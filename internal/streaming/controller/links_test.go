@@ -136,7 +136,10 @@ func TestPreferredLeaderWaitsForALinkThatHasJustBroken(t *testing.T) {
 
 func TestALinkMovesNoLeaderToItsOnlyFollower(t *testing.T) {
 	w := newFailingWorld(t, nil)
-	w.silence(3)
-	w.step(broken("12 21 19 91"))
-	w.wantLeader("without broker 2 and the controller", 1)
+	w.electedCore(2)
+	both := broken("12 21")
+	both.Verdict = journal.Verdict{{Broker: 3, Epoch: w.epochOf(3)}}
+	w.newVerdict = both.Verdict
+	w.step(both)
+	w.wantLeader("cut off from its follower, the controller", 1)
 }
