@@ -70,6 +70,8 @@ func TestVerdicts(t *testing.T) {
 		{Write(Writing{Request: marker, Leads: true, FollowersFull: true, EnoughReplicas: true}), nil},
 		{Write(Writing{Request: all, Leads: true}), TooFewReplicas},
 		{Write(Writing{Request: all, Leads: true, AwaitsSilent: true}), nil},
+		{Write(Writing{Request: one, Leads: true, HasEligible: true, Status: &trusted}), nil},
+		{Write(Writing{Request: one, Leads: true, HasEligible: true, Status: &health.Status{Standing: cluster.Doubtful}}), Eligible},
 
 		{confirm(0, true, trusted, Confirming{}), nil},
 		{confirm(0, true, health.Status{Unopposed: true}, Confirming{HasEligible: true}), Eligible},

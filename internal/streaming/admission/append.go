@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/refusal"
 )
 
@@ -100,6 +101,9 @@ type Writing struct {
 	FollowersFull  bool // most replicas have no room, and one of those is in the ISR
 	EnoughReplicas bool // the ISR has min.insync.replicas
 	AwaitsSilent   bool // it would have them in Kafka, which has not noticed their silence yet
+
+	HasEligible bool           // as in Confirming
+	Status      *health.Status // needed only with HasEligible
 }
 
 // ErrClosed refuses a write to a standby or a fenced cluster. Producers retry, so one that arrives early in a switch
@@ -131,9 +135,13 @@ func Write(f Writing) Verdict {
 		return FollowersFull.refuses(kerr.NotEnoughReplicas)
 	case f.Acks == AcksAll && !f.EnoughReplicas && !f.AwaitsSilent:
 		return TooFewReplicas.refuses(kerr.NotEnoughReplicas)
+	case f.Acks == AcksLeader && f.HasEligible && !mayReachController(f.Status): // Confirm would wait in vain, and retries be stored
+		return Eligible.refuses(kerr.NotEnoughReplicas)
 	}
 	return Verdict{}
 }
+
+func mayReachController(s *health.Status) bool { return s.Standing == cluster.Trusted || s.Unopposed }
 
 // Answering has the facts at the moment in which an acknowledgement would leave. They are those of Arriving.
 type Answering struct {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"log/slog"
 	"slices"
 	"time"
 
@@ -86,6 +87,9 @@ func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) 
 		if s.now.Before(deadline) && slices.ContainsFunc(parts(), missed) {
 			s.afterDrain(parts, why, &Drain{limit: deadline.Sub(s.now), replies: drain.replies, then: elect})
 			return
+		}
+		if !s.now.Before(deadline) {
+			s.log(slog.LevelWarn, "followers have not caught up in time: the handover can lose records with acks=1", "partitions", len(drained))
 		}
 		elect()
 	}

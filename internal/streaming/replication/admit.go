@@ -69,6 +69,7 @@ func (op *appendOp) writingLocked(part int, h *hosted, noRoom bool) admission.Wr
 		Leads: r.IsLeader(), Restoring: h.held.Load(), Draining: r.Draining(now),
 		Closed: op.m.closed.Load(), InEpoch: op.request.Parts[part].InEpoch == r.LeaderEpoch(),
 		FollowersFull: noRoom, EnoughReplicas: r.EnoughReplicas(h.minISR), AwaitsSilent: r.AwaitsEligible(h.minISR, now),
+		HasEligible: r.HasEligible(), Status: op.m.standing.status.Load(),
 	}
 	if facts.Closed {
 		facts.Copied = cluster.RulesOf(h.tp.Topic).Copied()
