@@ -442,7 +442,7 @@ func (r *Replacement) commit() error {
 			return l.location.fail(err)
 		}
 	}
-	if err := l.location.unlist([]*segment{r.old[0].segment, r.old[len(r.old)-1].segment}); err != nil {
+	if err := r.unlistWhole(); err != nil {
 		return l.location.fail(err)
 	}
 	if err := r.swap(names); err != nil {
@@ -450,6 +450,16 @@ func (r *Replacement) commit() error {
 	}
 	l.location.background(taskFiles) // lists the new segments
 	return nil
+}
+
+// unlistWhole takes the old segments out of the list, except those with a hole. They stay until publish drops them,
+// because a crash before the swap must not forget what they lack. The caller holds maintenance.
+func (r *Replacement) unlistWhole() error {
+	whole := map[cluster.Offset]bool{}
+	for _, old := range r.old {
+		whole[old.Base] = old.segment.fullSize.Load() == 0
+	}
+	return r.log.location.unlistIf(func(s listedSegment) bool { return whole[s.base] })
 }
 
 // swap makes the changes that cannot be undone. The caller holds maintenance.

@@ -106,6 +106,39 @@ func TestTheListNeverSaysTooMuch(t *testing.T) {
 	}
 }
 
+func TestAnInterruptedRepairForgetsNoHole(t *testing.T) {
+	whole, random := vfs.NewMem(), rand.New(rand.NewSource(1))
+	_, source := listedLog(t, whole)
+	read := func(from cluster.Offset) ([]byte, cluster.Offset, error) {
+		slice, err := source.Read(from, 1000, 10, true)
+		must.NoError(t, err)
+		defer slice.Close()
+		data, err := slice.ReadAll()
+		return data, 10, err
+	}
+	for _, base := range []cluster.Offset{0, 4} {
+		mem, watching := whole.Clone(), false
+		must.NoError(t, mem.Remove(source.location.filePath(offsetName(base, logSuffix))))
+		var disks []*vfs.Mem
+		l := openLog(t, steppedCleaner(t, vfs.WithFaults(mem, func(op vfs.Operation, _ string) error {
+			if watching && op != vfs.OpRead {
+				disks = append(disks, mem.Clone(), mem.Crash(random))
+			}
+			return nil
+		}), newClock(someTime)), smallSegments())
+		watching = true
+		must.NoError(t, l.Repairer().RepairCompacted(10, read))
+		watching = false
+		for i, disk := range disks {
+			found := openLog(t, steppedCleaner(t, disk, newClock(someTime)), smallSegments())
+			must.NoError(t, found.Repairer().RepairCompacted(10, read))
+			if got := readValues(t, found, 0, 10, 1000); len(got) != 10 {
+				t.Fatalf("without segment %d, disk %d: %d records", base, i, len(got))
+			}
+		}
+	}
+}
+
 func TestAStartReadsTheListOnce(t *testing.T) {
 	mem := vfs.NewMem()
 	m, _ := listedLog(t, mem)
