@@ -49,6 +49,13 @@ const (
 
 var errOtherPartition = errors.New("the response is for another partition")
 
+// MissingError is an OFFSET_OUT_OF_RANGE that says up to where a replica lacks records: its log start, or the end of a
+// hole. Our brokers name that offset in the field of the log start. Apache's do not.
+type MissingError struct{ Next cluster.Offset }
+
+func (e *MissingError) Error() string { return e.Unwrap().Error() }
+func (e *MissingError) Unwrap() error { return kerr.OffsetOutOfRange }
+
 // Fetch returns committed batches, also from a follower, and the high watermark. The first batch may exceed maxBytes,
 // and the last may be incomplete. Fetch acknowledges nothing, and does not wait for records.
 func (p Partition) Fetch(ctx context.Context, from cluster.Offset, maxBytes int32) ([]byte, cluster.Offset, error) {
@@ -68,6 +75,9 @@ func (p Partition) Fetch(ctx context.Context, from cluster.Offset, maxBytes int3
 		return nil, cluster.NoOffset, cmp.Or(kerr.ErrorForCode(response.ErrorCode), errOtherPartition)
 	}
 	got := &response.Topics[0].Partitions[0]
+	if next := cluster.Offset(got.LogStartOffset); got.ErrorCode == kerr.OffsetOutOfRange.Code && next > from {
+		return nil, cluster.NoOffset, &MissingError{Next: next}
+	}
 	return got.RecordBatches, cluster.Offset(got.HighWatermark), kerr.ErrorForCode(cmp.Or(response.ErrorCode, got.ErrorCode))
 }
 

@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -91,6 +92,14 @@ func (f *fetch) encodePartition(out *fetchBody, p *fetched, leaders *leaderEndpo
 	}
 }
 
+// namesStartWith reports whether an error comes with the log start.
+func (f *fetch) namesStartWith(err error) bool {
+	if errors.Is(err, kerr.OffsetOutOfRange) { // see peers.MissingError; a tool with the same replica id gets what Apache sends
+		return f.caller == replication.Broker && strings.HasPrefix(f.request.ClientID, "broker-")
+	}
+	return errors.Is(err, kerr.OffsetMovedToTieredStorage) // Apache's follower starts its log there
+}
+
 func (f *fetch) tryEncodePartition(out *fetchBody, p *fetched, leaders *leaderEndpoints) error {
 	flexible, result := f.version >= 12, &p.result
 	out.int32(p.partition.Part.TP.Partition)
@@ -104,7 +113,7 @@ func (f *fetch) tryEncodePartition(out *fetchBody, p *fetched, leaders *leaderEn
 		out.int64(int64(result.LastStableOffset))
 	}
 	if f.version >= 5 {
-		if result.Err != nil && !errors.Is(result.Err, kerr.OffsetMovedToTieredStorage) { // Apache's follower starts its log there
+		if result.Err != nil && !f.namesStartWith(result.Err) {
 			out.int64(int64(cluster.NoOffset))
 		} else {
 			out.int64(int64(result.LogStartOffset))
