@@ -93,9 +93,40 @@ func (r *Repairer) noteAbsent(log *commitlog.Log, state State, tried *attempts) 
 	return absent
 }
 
-// firstOffsetOf returns the first offset of a replica between from and next, or next. It searches, because Apache's
-// brokers do not name their start in the error of a fetch.
-func firstOffsetOf(ctx context.Context, source peers.Partition, from, next cluster.Offset) (first cluster.Offset, failure error) {
+// firstOffsetOf returns the first offset of a replica between from and next, or next. It goes from hole to hole,
+// because a binary search can miss the records between two.
+func firstOffsetOf(ctx context.Context, source peers.Partition, from, next cluster.Offset) (cluster.Offset, error) {
+	for from < next {
+		_, _, err := source.Fetch(ctx, from, 1)
+		missing, named := errors.AsType[*peers.MissingError](err)
+		switch {
+		case named:
+			from = missing.Next
+		case err == nil:
+			return unlessLogEnd(ctx, source, from, next)
+		case errors.Is(err, kerr.OffsetOutOfRange):
+			return searchStart(ctx, source, from, next)
+		default:
+			return from, err
+		}
+	}
+	return next, nil
+}
+
+// unlessLogEnd returns an offset that a replica accepts, or next if its log ends there.
+func unlessLogEnd(ctx context.Context, source peers.Partition, offset, next cluster.Offset) (cluster.Offset, error) {
+	_, _, err := source.Fetch(ctx, offset+1, 1)
+	switch {
+	case errors.As(err, new(*peers.MissingError)):
+		return offset, nil
+	case errors.Is(err, kerr.OffsetOutOfRange):
+		return next, nil
+	}
+	return offset, err
+}
+
+// searchStart is firstOffsetOf for Apache's brokers, which do not name their start in the error of a fetch.
+func searchStart(ctx context.Context, source peers.Partition, from, next cluster.Offset) (first cluster.Offset, failure error) {
 	inRange := func(offset cluster.Offset) bool {
 		if failure != nil {
 			return true
@@ -106,12 +137,9 @@ func firstOffsetOf(ctx context.Context, source peers.Partition, from, next clust
 		}
 		return err == nil
 	}
-	first = from
-	if !inRange(from) {
-		first += cluster.Offset(sort.Search(int(next-from), func(i int) bool { return inRange(from + cluster.Offset(i)) }))
+	first = from + cluster.Offset(sort.Search(int(next-from), func(i int) bool { return inRange(from + cluster.Offset(i)) }))
+	if failure != nil || first == next {
+		return first, failure
 	}
-	if first < next && !inRange(first+1) { // its log is empty
-		first = next
-	}
-	return first, failure
+	return unlessLogEnd(ctx, source, first, next)
 }

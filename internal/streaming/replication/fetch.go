@@ -522,10 +522,10 @@ func (op *fetchOp) readPart(part *FetchPart, v *view, result *FetchResult, maxBy
 		if errors.Is(err, commitlog.ErrCorrupt) {
 			result.Err = v.host.damageCode()
 		}
-		// Another replica's repairer must not wait for this one, which may be waiting for it.
+		// Another replica's repairer must not wait for this one, which may be waiting for it. See peers.MissingError.
 		damaged, ok := errors.AsType[*commitlog.DamageError](err)
 		if ok && op.request.Caller == Broker && damaged.Damage.IsHole() {
-			result.Err = kerr.OffsetOutOfRange
+			result.Err, result.LogStartOffset = kerr.OffsetOutOfRange, damaged.Damage.Next
 		}
 		return 0
 	}

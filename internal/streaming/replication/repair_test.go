@@ -307,6 +307,48 @@ func TestLostFirstSegments(t *testing.T) {
 	}
 }
 
+func TestRecordsBetweenAFollowersHolesAreKept(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	for name, test := range map[string]struct {
+		leaderLacks, followerLacks []int
+		followerStart              cluster.Offset
+		want                       string
+	}{
+		"two holes":         {[]int{0, 1, 2, 3, 4, 5, 6}, []int{0, 3, 4}, 0, "125678"},
+		"a single record":   {[]int{0, 1, 2}, []int{1}, 0, "02345678"},
+		"a later start":     {[]int{0, 1, 2, 3, 4, 5, 6}, []int{3, 4}, 1, "125678"},
+		"within the leader": {[]int{1, 2, 3, 4, 5, 6, 7}, []int{1, 4, 5}, 0, "023678"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ids := []cluster.BrokerID{1, 2}
+			c := newTestCluster(t, len(ids), nil)
+			c.topic.SegmentBytes = 100 // one batch
+			c.elect(t0, 1, ids)
+			for offset := range 9 {
+				c.mustProduce(1, t0, fmt.Sprint(offset))
+			}
+			must.NoError(t, c.brokers[2].logs.Get(t0).AdvanceStart(test.followerStart))
+			for i, lacks := range [][]int{test.leaderLacks, test.followerLacks} {
+				c.stopCleanly(ids[i])
+				for _, offset := range lacks {
+					must.NoError(t, os.Remove(filepath.Join(c.brokers[ids[i]].dir, "t-0", fmt.Sprintf("%020d.log", offset))))
+				}
+			}
+			c.restart(1)
+			c.restart(2)
+			c.elect(t0, 1, ids)
+			for _, id := range ids {
+				c.eventually("the damage has ended", func() bool { return len(c.brokers[id].logs.Damaged()) == 0 })
+				if got := strings.Join(c.values(id, t0), ""); got != test.want {
+					t.Errorf("broker %d has the records %s, not %s", id, got, test.want)
+				}
+			}
+		})
+	}
+}
+
 func TestLostFirstSegmentWaitsForAReplicaThatIsDown(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()
