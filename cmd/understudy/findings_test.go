@@ -273,7 +273,7 @@ func TestLossWithAcksOneIsTold(t *testing.T) {
 	a.console.Sees("/", "Nothing written with acks=all is lost", "With acks=1, the last records of a leader that went down may be lost.")
 	a.explainSays("No election has lost a record written with acks=all; with acks=1, the last ones may be lost.")
 	a.must(a.StartBroker(t.Context(), 2))
-	a.allSay(fmt.Sprintf("are gone: offsets %d to 109 of pair-0", left), "Producers with acks=1 or 0 have lost them.")
+	a.allSay(fmt.Sprintf("did not have: offsets %d to 109 of pair-0", left), "If their producers use acks=1 or 0, they may be lost.")
 }
 
 func TestRecordsDeletedUnreadAreTold(t *testing.T) {

@@ -33,6 +33,9 @@ func (e *electionRecords) note(p *partition, next *cluster.PartitionState, now t
 		From: p.state.Leader, To: next.Leader, Cause: cause, Rule: e.ruleOf(p, next), Drained: e.handsOver(p, next, now),
 		Replicas: make([]journal.Replica, len(p.assignment.Replicas)),
 	}
+	if decision.Rule == journal.Furthest && e.preservesISR(p, next.Leader) {
+		decision.Preserved = slices.Sorted(slices.Values(p.state.ISR))
+	}
 	for i, id := range p.assignment.Replicas {
 		decision.Replicas[i] = journal.Replica{Broker: id, Standing: e.standing(p, id)}
 	}

@@ -20,6 +20,8 @@ const (
 	recorderQueueMax = 100
 	// answersBound limits how long the recorder waits for the answers of a wave's new leaders.
 	answersBound = 2 * time.Second
+	// lastAnswersBound leaves a controller that stops most of answerWaitMax to write its waves.
+	lastAnswersBound = answerWaitMax / 4
 	// newcomersPause is how long the leaders of new partitions may be missing from the journal.
 	// Each record of leaders lists the whole cluster, and some clients create many topics.
 	newcomersPause = 10 * time.Second
@@ -46,6 +48,10 @@ type recorder struct {
 	wake     queue.Signal  // the queue has a wave, or is closed
 	done     chan struct{} // closed when run has returned
 
+	// measuring ends when the controller is about to stop. From then on, no wave waits for its new leaders.
+	measuring     context.Context
+	stopMeasuring context.CancelFunc
+
 	// Owned by the controller's goroutine.
 	handed    int       // waves offered to the queue
 	newcomers bool      // some new partitions are not in any record of leaders yet
@@ -68,9 +74,10 @@ type recording struct {
 }
 
 func newRecorder(ctx context.Context, c *Controller) *recorder {
+	measuring, stopMeasuring := context.WithCancel(ctx)
 	return &recorder{
 		self: c.config.Self, registry: c.config.Registry, fence: c.fence, ctx: ctx, logger: c.logger, absences: &c.absences, metrics: &c.metrics,
-		runner: c.runner, wake: queue.NewSignal(),
+		runner: c.runner, wake: queue.NewSignal(), measuring: measuring, stopMeasuring: stopMeasuring,
 		queue: make(chan recording, recorderQueueMax), done: make(chan struct{}), leaderless: map[cluster.TopicPartition]time.Time{},
 	}
 }
@@ -122,7 +129,11 @@ func (r *recorder) finish(core *Core) (wait func(ctx context.Context)) {
 	default:
 		close(last.written) // the queue is full: the journal lacks elections anyway
 	}
-	return func(ctx context.Context) { r.runner.Wait(ctx, time.Time{}, last.written, r.done) }
+	return func(ctx context.Context) {
+		r.runner.Wait(ctx, last.at.Add(lastAnswersBound), last.written, r.done)
+		r.stopMeasuring()
+		r.runner.Wait(ctx, time.Time{}, last.written, r.done)
+	}
 }
 
 // close makes run return when it has written the queued waves.
@@ -149,6 +160,7 @@ func (r *recorder) next() (wave recording, ok bool) {
 // ends, or when another controller has been elected.
 func (r *recorder) run() {
 	defer close(r.done)
+	defer r.stopMeasuring()
 	for wave, ok := r.next(); ok; wave, ok = r.next() {
 		err := r.write(&wave)
 		if wave.written != nil {
@@ -198,7 +210,7 @@ func (r *recorder) append(wave *journal.Wave) error {
 // begins when the connection to it closed. It ends when all new leaders of the wave have answered.
 // measure also counts how long the controller took to detect the death.
 func (r *recorder) measure(wave *recording) {
-	ctx, cancel := r.runner.WithTimeout(r.ctx, answersBound)
+	ctx, cancel := r.runner.WithTimeout(r.measuring, answersBound)
 	defer cancel()
 	led := wave.began
 	for _, winner := range wave.winners {

@@ -11,10 +11,10 @@ import (
 const Recent = 24 * time.Hour
 
 // Account is what the journal shows about records that were acknowledged with acks=all. For acks=1, see
-// Decision.Drained: any other change of a leader can lose the last of those.
+// orderly: any other change of a leader can lose the last of those.
 //
-// The only proof that an election has lost nothing is that a running leader was replaced by a replica in sync. The
-// absence of a record is no proof.
+// The only proof that an election has lost nothing is that a running leader was replaced by a replica in sync, or
+// Decision.Preserved. The absence of a record is no proof.
 type Account struct {
 	Losses  []Event // elections that have or may have lost records, newest first
 	Partial []Event // elections by the rule Partial
@@ -38,12 +38,13 @@ func (o *Overview) Account(since time.Time) Account {
 			if change.Rule == Partial {
 				a.Partial = append(a.Partial, Event{wave, change})
 			}
+			if doubt := change.doubt(o.Waves[i+1:]); doubt != "" {
+				a.Doubt = doubt + ", by " + wave.At.UTC().Format(time.DateTime) + " UTC" // it may be an earlier failover
+			}
 		}
 		for _, change := range wave.Summary() {
 			if change.Rule.Lossy() {
 				a.Losses = append(a.Losses, Event{wave, change})
-			} else if doubt := change.doubt(); doubt != "" {
-				a.Doubt = doubt + ", by " + wave.At.UTC().Format(time.DateTime) + " UTC" // it may be an earlier failover
 			}
 		}
 	}
@@ -97,8 +98,10 @@ func (o *Overview) ledAcrossRestart(s *State, since time.Time) bool {
 }
 
 // doubt returns why an election that is not known to lose records may have lost some, or "".
-func (c *Change) doubt() string {
+func (c *Change) doubt(later []Wave) string {
 	switch {
+	case c.Rule.Lossy(), len(c.Preserved) > 0, c.allOrderly(later):
+		return ""
 	case c.Cause == Unrecorded:
 		return "an election was not recorded"
 	case c.Rule == InSync && c.From >= 0 && c.From != c.To:

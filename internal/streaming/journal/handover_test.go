@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -34,6 +35,37 @@ func TestHandedOver(t *testing.T) {
 	} {
 		if got := HandedOver(test.waves, tp("a", 0), 1, start.Add(time.Minute)); got != test.want {
 			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+// Broker 1 hands over to broker 2, which then goes down too. After their start, broker 1 truncates.
+func TestRestartOfAllReplicas(t *testing.T) {
+	for name, test := range map[string]struct {
+		cause     Cause
+		preserved []cluster.BrokerID
+		proven    bool
+	}{
+		"in order":                    {Restarted, []cluster.BrokerID{2, 3}, true},
+		"a crash":                     {Restarted, nil, false},
+		"without the last leader":     {Lost, []cluster.BrokerID{3}, false},
+		"the last stop has no record": {Unrecorded, []cluster.BrokerID{2}, true},
+		"another may have led":        {Unrecorded, []cluster.BrokerID{2, 3}, false},
+	} {
+		back := election("a", 0, -1, 3, Leaderless, Furthest, 0)
+		back.Preserved = test.preserved
+		o := Overview{At: start.Add(time.Minute), Controller: 1, Brokers: []cluster.Broker{{ID: 1, Ours: true}}}
+		o.Waves = []Wave{wave(1, 0, handover(1, 2)), wave(2, 0, election("a", 0, 2, -1, test.cause, NoRule, 0))}
+		if o.Account(start).Doubt == "" {
+			t.Errorf("%s: no doubt before the election", name)
+		}
+		o.Waves = append(o.Waves, wave(3, 0, back))
+		if got := HandedOver(o.Waves, tp("a", 0), 1, o.At); got != test.proven {
+			t.Errorf("%s: handed over is %v", name, got)
+		}
+		text, proven := o.verdict(o.LastFailover())
+		if proven != test.proven || strings.Contains(text, "none with acks=1") != test.proven {
+			t.Errorf("%s: %s", name, text)
 		}
 	}
 }

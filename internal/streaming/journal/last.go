@@ -16,6 +16,7 @@ type Failover struct {
 	Victims []cluster.BrokerID
 	Changes []Change  // of all waves
 	began   time.Time // the time of the first wave
+	abrupt  bool      // some change is not orderly
 }
 
 func (c *Change) isFailover() bool {
@@ -53,6 +54,7 @@ func (o *Overview) LastFailover() *Failover {
 		for _, change := range wave.Changes {
 			if change.isFailover() && slices.Contains(f.Victims, change.From) {
 				f.Changes, f.began = append(f.Changes, change), wave.At
+				f.abrupt = f.abrupt || !change.allOrderly(o.Waves[i+1:])
 			}
 		}
 	}
@@ -284,7 +286,7 @@ func (o *Overview) verdict(f *Failover) (text string, proven bool) {
 		return "Whether acknowledged records are lost is not known: the brokers have to tell what their disks have. ", false
 	case f == nil:
 		return "No election has lost a record written with acks=all. " + limit, true
-	case !slices.ContainsFunc(f.Changes, func(c Change) bool { return !c.Drained }):
+	case !f.abrupt:
 		return "No election has lost a record written with acks=all, and this handover none with acks=1. " + limit, true
 	}
 	return "No election has lost a record written with acks=all; with acks=1, the last ones may be lost. " + limit, true

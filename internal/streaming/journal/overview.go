@@ -102,7 +102,7 @@ func (o *Overview) Events(states []State) []Event {
 func (w *Wave) Summary() []Change {
 	var merged []Change
 	for _, change := range w.Changes {
-		change.Replicas = nil
+		change.Replicas, change.Preserved = nil, nil
 		at := slices.IndexFunc(merged, func(other Change) bool { return other.key() == change.key() })
 		if at < 0 {
 			change.Partitions = maps.Clone(change.Partitions)

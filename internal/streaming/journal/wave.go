@@ -107,11 +107,13 @@ type Decision struct {
 	Replicas []Replica        `json:"replicas,omitempty"` // in the order of the assignment
 	// Drained: the old leader has confirmed that the whole ISR had its records with acks=1, and has taken no more.
 	Drained bool `json:"drained,omitempty"`
+	// Preserved is the ISR before the election, if all its members had stopped in order and the new leader has all their records.
+	Preserved []cluster.BrokerID `json:"preserved,omitempty"`
 }
 
 // key is the same for equal decisions.
 func (d *Decision) key() string {
-	return fmt.Sprint(d.From, d.To, d.Cause, d.Rule, d.Replicas, d.Drained)
+	return fmt.Sprint(d.From, d.To, d.Cause, d.Rule, d.Replicas, d.Drained, d.Preserved)
 }
 
 // Election is the change of one partition's leader.
