@@ -15,9 +15,13 @@ import (
 func (b *Broker) followStatesWhileUntold(ctx context.Context) {
 	// The first wait lets a new controller tell this broker, as it usually does.
 	for wasUntold := false; background.Sleep(ctx, b.runner, health.Recheck); wasUntold = b.untold() {
-		for wasUntold && b.untold() {
-			began := b.runner.Now()
-			b.followStates(ctx)
+		for before := 0; wasUntold && b.untold(); {
+			began, served := b.runner.Now(), b.replicas.Served()
+			if len(served) < before && b.replicas.Standing() == cluster.Excluded { // their clients had kept their connections
+				b.server.Disconnect(b.replicas.Irreplaceable)
+			}
+			before = len(served)
+			b.followStates(ctx, served)
 			if !background.Sleep(ctx, b.runner, max(health.Recheck, 9*b.runner.Now().Sub(began))) {
 				return
 			}
@@ -35,10 +39,10 @@ func (b *Broker) missesController() bool {
 	return b.controller.ObservedEpoch() > b.metadata.Image().ControllerEpoch()
 }
 
-func (b *Broker) followStates(ctx context.Context) {
+func (b *Broker) followStates(ctx context.Context, served []cluster.TopicPartition) {
 	reading, cancel := b.runner.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	states, err := b.registry.States(reading, b.replicas.Served())
+	states, err := b.registry.States(reading, served)
 	if err != nil {
 		b.logger.Debug("cannot check whether this broker was replaced", "error", err)
 	}
