@@ -285,7 +285,11 @@ func TestShownMembers(t *testing.T) {
 }
 
 func TestHighlight(t *testing.T) {
-	terminal, err := os.Open(os.DevNull) // a character device, too
+	device := "/dev/zero" // a character device, too
+	if runtime.GOOS == "windows" {
+		device = os.DevNull
+	}
+	terminal, err := os.Open(device)
 	must.NoError(t, err)
 	defer terminal.Close()
 	t.Setenv("TERM", "xterm")
