@@ -25,9 +25,11 @@ import (
 	"time"
 
 	"understudy/internal/coordination/member"
+	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/port"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/config"
+	"understudy/internal/process/datadir"
 	"understudy/internal/process/faults"
 	"understudy/internal/streaming/broker"
 	"understudy/internal/streaming/cluster"
@@ -104,7 +106,7 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 		return nil, fmt.Errorf("understudy: %d brokers requested: give 1 or more", config.Brokers)
 	}
 	if config.Brokers == 0 {
-		config.Brokers = max(storedBrokers(config.Data), 1)
+		config.Brokers = max(datadir.Brokers(config.Data), 1)
 	}
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)
@@ -137,16 +139,16 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.startMember(ctx, c.config.ZooKeeper); err != nil {
 		return err
 	}
-	last := storedFlags(c.config.Data)
-	c.keepRetention(last)
+	present := datadir.Start{Data: c.config.Data, Brokers: c.config.Brokers, Properties: c.config.Properties, Logger: c.config.Logger}
+	present.KeepRetention()
+	c.config.Properties = present.Properties
 	settings, warnings, err := c.brokerSettings(1, addresses[0])
 	if err != nil {
 		return err
 	}
 	config.Warn(c.config.Logger, warnings) // all brokers have the same
-	flags := c.flagsOf(settings)
 	if missing == nil {
-		if err := c.checkStored(ctx, last, flags); err != nil {
+		if err := present.Check(ctx, settings, zkclient.Config{Servers: c.ZooKeeper(), Dial: c.member.Load().Dial}); err != nil {
 			return err
 		}
 	}
@@ -158,7 +160,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.startBrokers(ctx, addresses); err != nil {
 		return err
 	}
-	if err := flags.store(c.config.Data); err != nil {
+	if err := present.Remember(settings); err != nil {
 		c.config.Logger.Warn("the next start cannot compare its flags with these", "error", err)
 	}
 	for _, one := range c.brokers {
@@ -289,10 +291,6 @@ func (c *Cluster) awaitMetadata(ctx context.Context) error {
 	return nil
 }
 
-func brokerDir(data string, id int) string { return filepath.Join(data, fmt.Sprintf("broker-%d", id)) }
-
-func logDir(data string, id int) string { return filepath.Join(brokerDir(data, id), "log") }
-
 func (c *Cluster) brokerSettings(id int, addr string) (*config.Broker, []config.Warning, error) {
 	replicas := fmt.Sprint(min(internalReplicas, c.config.Brokers))
 	values := map[string]string{
@@ -304,7 +302,7 @@ func (c *Cluster) brokerSettings(id int, addr string) (*config.Broker, []config.
 		"transaction.state.log.min.isr":            fmt.Sprint(min(2, c.config.Brokers)),
 		"group.initial.rebalance.delay.ms":         "0",
 	}
-	key, dir := config.LogInto(logDir(c.config.Data, id))
+	key, dir := config.LogInto(datadir.LogDir(c.config.Data, id))
 	values[key] = dir
 	if c.config.Tier != "" {
 		maps.Copy(values, config.TierInto(c.config.Tier))
@@ -322,7 +320,7 @@ func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
 	if err != nil {
 		return broker.Config{}, err
 	}
-	dir := brokerDir(c.config.Data, id)
+	dir := datadir.BrokerDir(c.config.Data, id)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return broker.Config{}, err
 	}

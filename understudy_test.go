@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +17,7 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/streaming/tiering/archive"
 )
 
 // start starts a cluster, which is stopped at the end of the test at the latest.
@@ -218,5 +220,20 @@ func TestKilledBrokerIsStartedAgain(t *testing.T) {
 	consumer := client(t, kgo.SeedBrokers(addresses[leader-1]), kgo.ConsumeTopics("kept"))
 	if records := consumer.PollRecords(t.Context(), 1).Records(); len(records) != 1 {
 		t.Errorf("got %v", records)
+	}
+}
+
+func TestTierNeedsOnlyADirectory(t *testing.T) {
+	longtest.Slow(t)
+	cluster := start(t, Config{Data: t.TempDir(), Tier: filepath.Join(t.TempDir(), "new")})
+	admin := kadm.NewClient(client(t, kgo.SeedBrokers(cluster.Kafka()...)))
+	_, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"remote.storage.enable": new("true")}, "t")
+	must.NoError(t, err)
+	config, err := cluster.brokerConfig(1, cluster.Kafka()[0])
+	must.NoError(t, err)
+	store, err := archive.New(config.Tiering.Archive)
+	must.NoError(t, err)
+	if err := store.Check(t.Context()); err != nil || config.Tiering.MetadataReplicas != 1 {
+		t.Errorf("%+v, %v", config.Tiering, err)
 	}
 }

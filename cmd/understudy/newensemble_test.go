@@ -11,7 +11,7 @@ import (
 
 // TestLastTransaction lets the operator compare the members of a stopped ensemble.
 func TestLastTransaction(t *testing.T) {
-	archive, err := zip.OpenReader("../../testdata/ca83e369.zip")
+	archive, err := zip.OpenReader("../../internal/process/datadir/testdata/ca83e369.zip")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 // were killed.
 func TestOldDirectories(t *testing.T) {
 	for _, commit := range []string{"ad0ddc0", "3930dbd", "4055ab9a"} {
-		archive, err := zip.OpenReader("../../../testdata/" + commit + ".zip")
+		archive, err := zip.OpenReader("../../process/datadir/testdata/" + commit + ".zip")
 		must.NoError(t, err)
 		c := newSteppedCluster(t)
 		for id := range znode.MemberID(3) {
@@ -39,7 +39,7 @@ func TestOldDirectories(t *testing.T) {
 
 // TestOldDirectoriesAfterReconfigs: the ensemble has grown from one to three, and no configuration was edited.
 func TestOldDirectoriesAfterReconfigs(t *testing.T) {
-	archive, err := zip.OpenReader("../../../testdata/ca83e369.zip")
+	archive, err := zip.OpenReader("../../process/datadir/testdata/ca83e369.zip")
 	must.NoError(t, err)
 	defer archive.Close()
 	c, all := newMachines(), ids{1, 2, 3}

@@ -195,7 +195,7 @@ func TestImportChangesNothing(t *testing.T) {
 // TestOldImport opens a directory that an earlier commit began with the files of Apache ZooKeeper, which
 // are still there.
 func TestOldImport(t *testing.T) {
-	archive, err := zip.OpenReader("../../../testdata/3930dbd.zip")
+	archive, err := zip.OpenReader("../../process/datadir/testdata/3930dbd.zip")
 	must.NoError(t, err)
 	defer archive.Close()
 	files, err := fs.Sub(archive, "imported")

@@ -19,7 +19,7 @@ import (
 // oldFiles unpacks what commit ca83e369 has written.
 func oldFiles(t *testing.T) (dir string) {
 	t.Helper()
-	archive, err := zip.OpenReader("../../../testdata/ca83e369.zip")
+	archive, err := zip.OpenReader("../../process/datadir/testdata/ca83e369.zip")
 	must.NoError(t, err)
 	defer archive.Close()
 	dir = t.TempDir()

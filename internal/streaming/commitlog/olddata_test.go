@@ -15,7 +15,7 @@ import (
 // TestOldBeginningsOpen opens two logs of six records, two in each leader epoch. old-0 was told to start at offset 5.
 // The first two segments of late-0 were deleted by hand, which an earlier start has noticed.
 func TestOldBeginningsOpen(t *testing.T) {
-	archive, err := zip.OpenReader("../../../testdata/34cae003.zip")
+	archive, err := zip.OpenReader("../../process/datadir/testdata/34cae003.zip")
 	must.NoError(t, err)
 	defer archive.Close()
 	dir := t.TempDir()

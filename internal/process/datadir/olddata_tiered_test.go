@@ -1,4 +1,4 @@
-package understudy
+package datadir_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 )
@@ -21,7 +22,7 @@ func TestOldStoresOpen(t *testing.T) {
 		t.Run(commit, func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, commit+"-tiered", "tiered", dir)
-			servers := start(t, Config{Data: filepath.Join(dir, "data"), Tier: filepath.Join(dir, "tier")})
+			servers := start(t, understudy.Config{Data: filepath.Join(dir, "data"), Tier: filepath.Join(dir, "tier")})
 			user := client(t, kgo.SeedBrokers(servers.Kafka()...), kgo.ConsumeTopics("old"))
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()

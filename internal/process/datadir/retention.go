@@ -1,4 +1,4 @@
-package understudy
+package datadir
 
 import (
 	"maps"
@@ -46,9 +46,10 @@ func retentionOf(properties map[string]string) map[string]string {
 	return values
 }
 
-// keepRetention adds the properties of the last start without which this one would delete records.
-func (c *Cluster) keepRetention(last flags) {
-	given, all := c.config.Properties, map[string]string{}
+// KeepRetention adds the properties of the last start without which this one would delete records.
+func (s *Start) KeepRetention() {
+	last := storedFlags(s.Data)
+	given, all := s.Properties, map[string]string{}
 	inOtherUnit := slices.ContainsFunc(retentionTimes, func(key string) bool {
 		return given[key] != "" && !slices.Contains(last.Properties, key)
 	})
@@ -60,10 +61,10 @@ func (c *Cluster) keepRetention(last flags) {
 		}
 		if _, again := given[key]; known && !again && setting.spares(value) && !(isTime && inOtherUnit) {
 			all[key] = value
-			c.warn(key, "an earlier start of this data directory has set it, and the default would delete records: "+
+			s.warn(key, "an earlier start of this data directory has set it, and the default would delete records: "+
 				"it is %s until you give another value", value)
 		}
 	}
 	maps.Copy(all, given)
-	c.config.Properties = all
+	s.Properties = all
 }

@@ -1,6 +1,7 @@
-package understudy
+package datadir_test
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"os"
@@ -12,18 +13,41 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy"
 	"understudy/internal/checks/logtest"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/process/datadir"
 )
 
-func adminOf(t *testing.T, cluster *Cluster) *kadm.Client {
+// start starts a cluster, which is stopped at the end of the test at the latest.
+func start(t *testing.T, config understudy.Config) *understudy.Cluster {
+	t.Helper()
+	cluster, err := understudy.Start(t.Context(), config)
+	must.NoError(t, err)
+	t.Cleanup(func() { stop(t, cluster) })
+	return cluster
+}
+
+func stop(t *testing.T, cluster *understudy.Cluster) {
+	must.NoError(t, cluster.Stop(context.Background()))
+}
+
+func client(t *testing.T, options ...kgo.Opt) *kgo.Client {
+	t.Helper()
+	made, err := kgo.NewClient(options...)
+	must.NoError(t, err)
+	t.Cleanup(made.Close)
+	return made
+}
+
+func adminOf(t *testing.T, cluster *understudy.Cluster) *kadm.Client {
 	return kadm.NewClient(client(t, kgo.SeedBrokers(cluster.Kafka()...)))
 }
 
 // fill starts a cluster, creates the topic t with two partitions, and stops.
-func fill(t *testing.T, config Config, replicas int16, settings map[string]*string) {
+func fill(t *testing.T, config understudy.Config, replicas int16, settings map[string]*string) {
 	t.Helper()
 	cluster := start(t, config)
 	_, err := adminOf(t, cluster).CreateTopic(t.Context(), 2, replicas, settings, "t")
@@ -32,11 +56,11 @@ func fill(t *testing.T, config Config, replicas int16, settings map[string]*stri
 }
 
 // expectStart starts and stops a cluster. Its error, or "ready" and its warnings, must contain a text.
-func expectStart(t *testing.T, config Config, want string) {
+func expectStart(t *testing.T, config understudy.Config, want string) {
 	t.Helper()
 	var log logtest.Buffer
 	config.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	cluster, err := Start(t.Context(), config)
+	cluster, err := understudy.Start(t.Context(), config)
 	got := "ready"
 	if err != nil {
 		got = "refused: " + err.Error()
@@ -56,42 +80,42 @@ func expectStart(t *testing.T, config Config, want string) {
 func TestDirectoryRemembersItsBrokers(t *testing.T) {
 	longtest.Slow(t)
 	spread, replicated, strict := t.TempDir(), t.TempDir(), t.TempDir()
-	fill(t, Config{Data: spread, Brokers: 2}, 1, nil)
-	expectStart(t, Config{Data: spread, Brokers: 1}, "topic t does not work with 1: give --brokers 2")
-	if found := start(t, Config{Data: spread}).Kafka(); len(found) != 2 {
+	fill(t, understudy.Config{Data: spread, Brokers: 2}, 1, nil)
+	expectStart(t, understudy.Config{Data: spread, Brokers: 1}, "topic t does not work with 1: give --brokers 2")
+	if found := start(t, understudy.Config{Data: spread}).Kafka(); len(found) != 2 {
 		t.Errorf("without a number: %v", found)
 	}
-	fill(t, Config{Data: replicated, Brokers: 2}, 2, nil)
-	expectStart(t, Config{Data: replicated, Brokers: 1}, "ready key=--brokers")
-	expectStart(t, Config{Data: replicated, Brokers: 3}, "ready.")
-	fill(t, Config{Data: strict, Brokers: 2}, 2, map[string]*string{"min.insync.replicas": new("2")})
-	expectStart(t, Config{Data: strict, Brokers: 1}, "give --brokers 2")
+	fill(t, understudy.Config{Data: replicated, Brokers: 2}, 2, nil)
+	expectStart(t, understudy.Config{Data: replicated, Brokers: 1}, "ready key=--brokers")
+	expectStart(t, understudy.Config{Data: replicated, Brokers: 3}, "ready.")
+	fill(t, understudy.Config{Data: strict, Brokers: 2}, 2, map[string]*string{"min.insync.replicas": new("2")})
+	expectStart(t, understudy.Config{Data: strict, Brokers: 1}, "give --brokers 2")
 }
 
 func TestDirectoryRemembersItsTier(t *testing.T) {
 	longtest.Slow(t)
 	t.Chdir(t.TempDir())
-	fill(t, Config{Data: "data", Tier: "old"}, 1, map[string]*string{"remote.storage.enable": new("true")})
+	fill(t, understudy.Config{Data: "data", Tier: "old"}, 1, map[string]*string{"remote.storage.enable": new("true")})
 	must.NoError(t, os.Mkdir("old/copies", 0o755))
-	expectStart(t, Config{Data: "data"}, "old: give that as --tier")
-	expectStart(t, Config{Data: "data", Tier: "new"}, "old: give that as --tier")
+	expectStart(t, understudy.Config{Data: "data"}, "old: give that as --tier")
+	expectStart(t, understudy.Config{Data: "data", Tier: "new"}, "old: give that as --tier")
 	must.NoError(t, os.Rename("old", "new"))
-	expectStart(t, Config{Data: "data", Tier: "third"}, "old: give that as --tier")
-	expectStart(t, Config{Data: "data", Tier: "new"}, "ready.")
+	expectStart(t, understudy.Config{Data: "data", Tier: "third"}, "old: give that as --tier")
+	expectStart(t, understudy.Config{Data: "data", Tier: "new"}, "ready.")
 	must.NoError(t, os.RemoveAll("new"))
-	expectStart(t, Config{Data: "data", Tier: "new"}, "ready key=--tier")
+	expectStart(t, understudy.Config{Data: "data", Tier: "new"}, "ready key=--tier")
 }
 
 func TestDirectoryRemembersItsProperties(t *testing.T) {
 	longtest.Slow(t)
 	t.Chdir(t.TempDir())
-	fill(t, Config{Data: "own", Properties: map[string]string{"log.retention.ms": "-1"}}, 1, nil)
-	expectStart(t, Config{Data: "own", Properties: map[string]string{"log.dirs": "other"}}, "refused: the data directory own has its records in")
+	fill(t, understudy.Config{Data: "own", Properties: map[string]string{"log.retention.ms": "-1"}}, 1, nil)
+	expectStart(t, understudy.Config{Data: "own", Properties: map[string]string{"log.dirs": "other"}}, "refused: the data directory own has its records in")
 	must.NoError(t, os.Rename("own", "moved"))
-	expectStart(t, Config{Data: "moved"}, "ready key=log.retention.ms")
-	fill(t, Config{Data: "apart", Properties: map[string]string{"log.dirs": "a,b"}}, 1, nil)
-	expectStart(t, Config{Data: "apart"}, "refused: the data directory apart has its records in")
-	expectStart(t, Config{Data: "apart", Properties: map[string]string{"log.dirs": "a"}}, "b are left out")
+	expectStart(t, understudy.Config{Data: "moved"}, "ready key=log.retention.ms")
+	fill(t, understudy.Config{Data: "apart", Properties: map[string]string{"log.dirs": "a,b"}}, 1, nil)
+	expectStart(t, understudy.Config{Data: "apart"}, "refused: the data directory apart has its records in")
+	expectStart(t, understudy.Config{Data: "apart", Properties: map[string]string{"log.dirs": "a"}}, "b are left out")
 }
 
 func TestForgottenPropertyDeletesNothing(t *testing.T) {
@@ -99,7 +123,7 @@ func TestForgottenPropertyDeletesNothing(t *testing.T) {
 	data := t.TempDir()
 	expect := func(properties map[string]string, want string) {
 		t.Helper()
-		cluster := start(t, Config{Data: data, Properties: properties})
+		cluster := start(t, understudy.Config{Data: data, Properties: properties})
 		defer stop(t, cluster)
 		described, err := adminOf(t, cluster).DescribeTopicConfigs(t.Context(), "t")
 		must.NoError(t, err)
@@ -111,7 +135,7 @@ func TestForgottenPropertyDeletesNothing(t *testing.T) {
 			t.Errorf("with %v: %s, want %s", properties, got, want)
 		}
 	}
-	fill(t, Config{Data: data, Properties: map[string]string{"log.retention.ms": "-1", "log.cleanup.policy": "compact"}}, 1, nil)
+	fill(t, understudy.Config{Data: data, Properties: map[string]string{"log.retention.ms": "-1", "log.cleanup.policy": "compact"}}, 1, nil)
 	expect(nil, "-1 compact")
 	expect(map[string]string{"log.cleanup.policy": "compact,delete"}, "-1 compact,delete")
 	expect(map[string]string{"log.retention.hours": "1"}, "3600000 delete")
@@ -120,7 +144,7 @@ func TestForgottenPropertyDeletesNothing(t *testing.T) {
 		`{"properties":["log.retention.ms"]}`:                                               "-1 delete",
 		`{"properties":["log.retention.hours"],"retention":{"log.retention.hours":"1000"}}`: "3600000000 delete",
 	} {
-		must.NoError(t, os.WriteFile(filepath.Join(data, flagsFile), []byte(stored), 0o644))
+		must.NoError(t, os.WriteFile(filepath.Join(data, "last-start.json"), []byte(stored), 0o644))
 		expect(nil, want)
 	}
 }
@@ -130,9 +154,9 @@ func TestDataMayHaveAnyName(t *testing.T) {
 	longtest.Slow(t)
 	for _, name := range []string{"acks=all,_gzip", " a #1, \"b\" "} {
 		t.Chdir(t.TempDir())
-		fill(t, Config{Data: name, Tier: name}, 1, nil)
-		expectStart(t, Config{Data: name, Tier: name}, "ready.")
-		if entries, err := os.ReadDir("."); len(entries) != 1 || !isLogDir(filepath.Join(name, "broker-1", "log")) {
+		fill(t, understudy.Config{Data: name, Tier: name}, 1, nil)
+		expectStart(t, understudy.Config{Data: name, Tier: name}, "ready.")
+		if entries, err := os.ReadDir("."); len(entries) != 1 || datadir.Brokers(name) != 1 {
 			t.Errorf("%q: %v, %v", name, entries, err)
 		}
 	}
@@ -141,7 +165,7 @@ func TestDataMayHaveAnyName(t *testing.T) {
 // Earlier versions have stored such settings.
 func TestRefusedSettingBlocksNoOtherChange(t *testing.T) {
 	longtest.Slow(t)
-	cluster := start(t, Config{Data: t.TempDir()})
+	cluster := start(t, understudy.Config{Data: t.TempDir()})
 	admin := adminOf(t, cluster)
 	_, err := admin.CreateTopic(t.Context(), 1, 1, nil, "t")
 	must.NoError(t, err)
@@ -167,9 +191,10 @@ func TestRefusedSettingBlocksNoOtherChange(t *testing.T) {
 func TestNamesOnADiskThatIgnoresCase(t *testing.T) {
 	longtest.Slow(t)
 	data := t.TempDir()
-	cluster := start(t, Config{Data: data})
+	cluster := start(t, understudy.Config{Data: data})
 	// The broker finds this file on such a disk.
-	if upper := filepath.Join(logDir(data, 1), "META.PROPERTIES"); !exists(upper) {
+	upper := filepath.Join(datadir.LogDir(data, 1), "META.PROPERTIES")
+	if _, missing := os.Stat(upper); missing != nil {
 		both, err := adminOf(t, cluster).CreateTopics(t.Context(), 1, 1, nil, "a", "A")
 		must.NoError(t, errors.Join(err, both.Error(), os.WriteFile(upper, nil, 0o600)))
 	}

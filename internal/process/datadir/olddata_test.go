@@ -1,4 +1,4 @@
-package understudy
+package datadir_test
 
 import (
 	"archive/zip"
@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
@@ -30,7 +31,7 @@ func TestOldDataOpens(t *testing.T) {
 		t.Run(commit, func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, commit, "start", dir)
-			cluster := start(t, Config{Data: dir, Properties: map[string]string{"log.retention.ms": "-1"}})
+			cluster := start(t, understudy.Config{Data: dir, Properties: map[string]string{"log.retention.ms": "-1"}})
 			consumer := client(t, kgo.SeedBrokers(cluster.Kafka()...), kgo.ConsumeTopics("old"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 			var read []string
 			for len(read) < 3 {
@@ -67,7 +68,7 @@ func TestOldEmptyFoldersOpen(t *testing.T) {
 	if files, err := os.ReadDir(filepath.Join(dir, "broker-1/log/many-199")); err != nil || len(files) > 0 {
 		t.Fatal(files, err)
 	}
-	producer := client(t, kgo.SeedBrokers(start(t, Config{Data: dir}).Kafka()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	producer := client(t, kgo.SeedBrokers(start(t, understudy.Config{Data: dir}).Kafka()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if record, err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "many", Partition: 199}).First(); err != nil || record.Offset != 0 {
 		t.Errorf("the first record is at %d, %v", record.Offset, err)
 	}
@@ -79,7 +80,7 @@ func TestOldEligibleReplicasOpen(t *testing.T) {
 	longtest.Slow(t)
 	dir := t.TempDir()
 	unpack(t, "56b591e9", "start", dir)
-	producer := client(t, kgo.SeedBrokers(start(t, Config{Data: dir, Brokers: 2}).Kafka()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	producer := client(t, kgo.SeedBrokers(start(t, understudy.Config{Data: dir, Brokers: 2}).Kafka()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for partition, want := range map[int32]int64{0: 3, 1: 0} {
 		if record, err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "old", Partition: partition}).First(); err != nil || record.Offset != want {
 			t.Errorf("the next record of partition %d is at %d, %v", partition, record.Offset, err)
@@ -93,8 +94,8 @@ func TestOldLaggingFollowerOpens(t *testing.T) {
 	longtest.Slow(t)
 	dir := t.TempDir()
 	unpack(t, "b6f36154", "start", dir)
-	expectStart(t, Config{Data: dir}, "key=log.retention.ms")
-	producer := client(t, kgo.SeedBrokers(start(t, Config{Data: dir}).Kafka()...))
+	expectStart(t, understudy.Config{Data: dir}, "key=log.retention.ms")
+	producer := client(t, kgo.SeedBrokers(start(t, understudy.Config{Data: dir}).Kafka()...))
 	if record, err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "old"}).First(); err != nil || record.Offset != 3 {
 		t.Errorf("the next record is at %d, %v", record.Offset, err)
 	}
@@ -105,8 +106,8 @@ func TestOldRetentionStays(t *testing.T) {
 	longtest.Slow(t)
 	dir := t.TempDir()
 	unpack(t, "698e4117", "start", dir)
-	expectStart(t, Config{Data: dir}, "it is 876000 until you give another value")
-	consumer := client(t, kgo.SeedBrokers(start(t, Config{Data: dir}).Kafka()...), kgo.ConsumeTopics("old"))
+	expectStart(t, understudy.Config{Data: dir}, "it is 876000 until you give another value")
+	consumer := client(t, kgo.SeedBrokers(start(t, understudy.Config{Data: dir}).Kafka()...), kgo.ConsumeTopics("old"))
 	if records := consumer.PollFetches(t.Context()).Records(); len(records) != 3 {
 		t.Errorf("read %d records", len(records))
 	}
@@ -127,7 +128,7 @@ func TestOldStandbyOpens(t *testing.T) {
 	} {
 		dir, folder, role := t.TempDir(), old.folder, old.role
 		unpack(t, old.commit, folder, dir)
-		servers := start(t, Config{Data: dir, Properties: map[string]string{"log.retention.ms": "-1"}})
+		servers := start(t, understudy.Config{Data: dir, Properties: map[string]string{"log.retention.ms": "-1"}})
 		user := client(t, kgo.SeedBrokers(servers.Kafka()...), kgo.ConsumeTopics("old"), kgo.RequestTimeoutOverhead(admin.OrderTimeout))
 		order := func(action plan.Action) *plan.Answer {
 			for {
@@ -156,7 +157,7 @@ func TestOldStandbyOpens(t *testing.T) {
 func TestOldDeletedEpochsOpen(t *testing.T) {
 	dir := t.TempDir()
 	unpack(t, "9ca84c3e", "start", dir)
-	user := client(t, kgo.SeedBrokers(start(t, Config{Data: dir}).Kafka()...), kgo.AllowAutoTopicCreation())
+	user := client(t, kgo.SeedBrokers(start(t, understudy.Config{Data: dir}).Kafka()...), kgo.AllowAutoTopicCreation())
 	if err := user.ProduceSync(t.Context(), &kgo.Record{Topic: "gone"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +173,7 @@ func TestOldPasswordOpens(t *testing.T) {
 	dir := t.TempDir()
 	unpack(t, "a5a1b2a7", "start", dir)
 	t.Chdir(dir)
-	cluster := start(t, Config{Data: "data", Properties: map[string]string{
+	cluster := start(t, understudy.Config{Data: "data", Properties: map[string]string{
 		"listeners": "SSL://127.0.0.1:0,PLAINTEXT://127.0.0.1:0", "password.encoder.secret": "secret",
 		"ssl.keystore.location": "first.p12", "ssl.keystore.password": "first",
 	}})
@@ -192,7 +193,7 @@ func TestOldMovesEnd(t *testing.T) {
 	dir := t.TempDir()
 	unpack(t, "8e167d37", "start", dir)
 	t.Chdir(dir)
-	cluster := start(t, Config{Data: "data", Properties: map[string]string{"log.dirs": "a,b", "log.retention.ms": "-1"}})
+	cluster := start(t, understudy.Config{Data: "data", Properties: map[string]string{"log.dirs": "a,b", "log.retention.ms": "-1"}})
 	operator := kadm.NewClient(client(t, kgo.SeedBrokers(cluster.Kafka()...)))
 	limit := []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "replica.alter.log.dirs.io.max.bytes.per.second"}}
 	if answers, err := operator.AlterBrokerConfigs(t.Context(), limit, 1); err != nil || answers[0].Err != nil {
@@ -212,7 +213,7 @@ func TestOldMovesEnd(t *testing.T) {
 }
 
 // readNumbers expects the numbers below 200 in each topic.
-func readNumbers(t *testing.T, cluster *Cluster, topics ...string) {
+func readNumbers(t *testing.T, cluster *understudy.Cluster, topics ...string) {
 	t.Helper()
 	consumer := client(t, kgo.SeedBrokers(cluster.Kafka()...), kgo.ConsumeTopics(topics...))
 	for read := map[string]int{}; slices.ContainsFunc(topics, func(topic string) bool { return read[topic] < 200 }); {
@@ -235,7 +236,7 @@ func TestOldTiersOpen(t *testing.T) {
 	dir := t.TempDir()
 	unpack(t, "8ee494fd", "start", dir)
 	t.Chdir(dir)
-	readNumbers(t, start(t, Config{Data: "data", Tier: "tier"}), "old")
+	readNumbers(t, start(t, understudy.Config{Data: "data", Tier: "tier"}), "old")
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) { // no event announces the deletion
 		objects, _ := filepath.Glob("tier/gone-*/0/*")
 		if len(objects) == 0 {
