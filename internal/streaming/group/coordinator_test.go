@@ -586,3 +586,19 @@ func TestNoOffsetExpiresByADoubtedClock(t *testing.T) {
 		}
 	})
 }
+
+// The log refuses the tombstones then, and no later sweep would write them.
+func TestNoOffsetExpiresWithoutTheRightToLead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := newMemoryLog()
+		c := start(t, log)
+		elect(c, 1)
+		code := commit(t, c, "g", classic.JoinResult{Generation: -1}, 7)
+		log.paused.Store(true)
+		time.Sleep(8*24*time.Hour + time.Second)
+		log.paused.Store(false)
+		if got := committed(t, c, "g"); code != nil || got != 7 {
+			t.Error(code, got)
+		}
+	})
+}

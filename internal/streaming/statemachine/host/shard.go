@@ -116,6 +116,9 @@ func (s *shard[M]) each(match func(m M) bool, event func(m M, now time.Time, out
 
 // sweep runs Config.Sweep for every machine. Clients get the lock between two of them.
 func (s *shard[M]) sweep() {
+	if !s.host.config.Log.MayLead(s.tp) { // the machines would forget what the log then keeps
+		return
+	}
 	s.mu.Lock()
 	ids := slices.Collect(maps.Keys(s.mu.entries))
 	s.mu.Unlock()
@@ -366,7 +369,7 @@ func (s *shard[M]) append(writes []effect[M]) {
 		options.ProducerID, options.ProducerEpoch, options.BaseSequence, options.Transactional = p.ID, p.Epoch, 0, true
 	}
 	builder := record.NewBuilder(options)
-	nowMs := s.nowLocked().UnixMilli()
+	nowMs := s.host.background.Now().UnixMilli()
 	for _, e := range writes {
 		for _, r := range e.write.Records {
 			builder.Append(nowMs, r.Key, r.Value, r.Headers...)
