@@ -249,6 +249,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	b.background.Go(b.followStatesWhileUntold)
 	b.background.Go(func(ctx context.Context) { b.clock.Run(ctx, b.zk) })
 	b.background.Go(b.newOrphans().Run)
+	b.background.Go(b.handlers.ForgetDeparted)
 	b.startBalancing()
 	return nil
 }

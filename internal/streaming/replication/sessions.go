@@ -124,6 +124,19 @@ func (t *FetchSessions) remove(id int32) {
 	session.end()
 }
 
+// EndIdle ends the sessions that were last used before a time. Their partitions may refer to deleted logs.
+func (t *FetchSessions) EndIdle(before time.Time) {
+	var idle []int32
+	t.mu.Lock()
+	for e := t.used.Front(); e != nil && e.Value.(*FetchSession).lastUsed.Before(before); e = e.Next() {
+		idle = append(idle, e.Value.(*FetchSession).id)
+	}
+	t.mu.Unlock()
+	for _, id := range idle {
+		t.remove(id)
+	}
+}
+
 func (t *FetchSessions) removeLocked(session *FetchSession) {
 	delete(t.byID, session.id)
 	t.used.Remove(session.place)

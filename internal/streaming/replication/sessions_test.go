@@ -119,6 +119,17 @@ func TestFetchSessionEviction(t *testing.T) {
 	}
 }
 
+func TestOnlyIdleSessionsEnd(t *testing.T) {
+	now := time.Unix(1000, 0)
+	table := NewFetchSessions(2)
+	busy, idle := table.add(false, false, 1, now), table.add(false, false, 1, now)
+	table.find(busy.id, now.Add(time.Hour))
+	table.EndIdle(now.Add(time.Minute))
+	if busy.ended || !idle.ended || len(table.byID) != 1 {
+		t.Errorf("ended: the busy one %v, the idle one %v; %d are left", busy.ended, idle.ended, len(table.byID))
+	}
+}
+
 // A follower's session looks only at a few partitions of an idle topic, in turn. An append makes
 // its partition busy again.
 func TestIdleSessionsFallQuiet(t *testing.T) {

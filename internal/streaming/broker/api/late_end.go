@@ -15,7 +15,7 @@ import (
 const (
 	// closeWait is how long an EndTxn on an older connection waits for the end of that connection.
 	closeWait = 250 * time.Millisecond
-	// producersMax bounds producerConnections, which forgets all when it is full.
+	// producersMax bounds each map of producerConnections.
 	producersMax = 100_000
 )
 
@@ -23,20 +23,28 @@ const (
 type producerConnections struct {
 	mu     sync.Mutex
 	newest map[int64]uint64
+	former map[int64]uint64 // newest, when it was last full or aged
 }
 
 // note reports whether the producer has used a newer connection.
 func (c *producerConnections) note(producerID int64, connection uint64) (older bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if connection < c.newest[producerID] {
+	if connection < max(c.newest[producerID], c.former[producerID]) {
 		return true
 	}
 	if c.newest == nil || len(c.newest) >= producersMax {
-		c.newest = map[int64]uint64{}
+		c.former, c.newest = c.newest, map[int64]uint64{}
 	}
 	c.newest[producerID] = connection
 	return false
+}
+
+// age forgets the producers that have not called since the last time.
+func (c *producerConnections) age() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.former, c.newest = c.newest, map[int64]uint64{}
 }
 
 // unlessLate handles an EndTxn, unless its producer has given it up.

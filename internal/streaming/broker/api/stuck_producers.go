@@ -36,6 +36,7 @@ type addedOffsets struct {
 	offsetsSender
 	epoch cluster.LeaderEpoch // when it was added
 	state func() (metadata.Partition, bool)
+	aged  bool // guarded by stuckProducers.mu
 }
 
 // idleCloser is a wire.Request.
@@ -62,7 +63,7 @@ func (s *stuckProducers) begin(producerID int64, partition int32, state func() (
 	if s.open == nil || len(s.open) >= maxFreedProducers {
 		s.open = map[int64]*addedOffsets{}
 	}
-	s.open[producerID] = &addedOffsets{offsetsSender{producerID, partition}, now.LeaderEpoch, state}
+	s.open[producerID] = &addedOffsets{offsetsSender: offsetsSender{producerID, partition}, epoch: now.LeaderEpoch, state: state}
 }
 
 // end notes the end of a transaction. A producer that commits has found the group's coordinator, so it needs no more
@@ -77,6 +78,18 @@ func (s *stuckProducers) end(producerID int64, commit bool) {
 	}
 	if closes, found := s.freed[added.offsetsSender]; found && closes.epoch == added.epoch {
 		s.freed[added.offsetsSender] = closesInEpoch{added.epoch, maxQuickCloses}
+	}
+}
+
+// age forgets the transactions that were already open the last time. They have ended without an EndTxn here.
+func (s *stuckProducers) age() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, added := range s.open {
+		if added.aged {
+			delete(s.open, id)
+		}
+		added.aged = true
 	}
 }
 
