@@ -238,6 +238,7 @@ func (m *Manager) loadAll(d *logdir.Directory) error {
 	if len(d.FoundLogs) > 0 {
 		m.logger.Info("logs loaded", "dir", d.Path, "logs", len(d.FoundLogs), "clean", d.CleanShutdown, "took", m.config.Now().Sub(began))
 	}
+	d.FoundLogs = nil
 	return nil
 }
 

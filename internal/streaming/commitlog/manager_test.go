@@ -623,6 +623,20 @@ func TestDeletionsSurviveAPowerLoss(t *testing.T) {
 	}
 }
 
+func TestAKillAfterADeletionLeavesNoCheckpoint(t *testing.T) {
+	fsys := vfs.NewMem()
+	config := testConfig(fsys, testDir)
+	config.Stepped = true
+	m := openManager(t, config)
+	l := openLog(t, m, DefaultLogConfig())
+	mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "value"))
+	l.SetHighWatermark(1)
+	must.NoError(t, errors.Join(m.CheckpointHighWatermarks(), m.Delete(testPartition)))
+	if got := openManager(t, testConfig(fsys.Clone(), testDir)).CheckpointedHighWatermark(testPartition); got != 0 {
+		t.Errorf("the deleted log has the high watermark %d", got)
+	}
+}
+
 // beforeMkdir calls a function before it creates a folder.
 type beforeMkdir struct {
 	vfs.FS

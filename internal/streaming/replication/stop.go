@@ -54,6 +54,7 @@ func (m *Manager) StopReplica(request *kmsg.StopReplicaRequest) *kmsg.StopReplic
 		}
 	}
 	effects.run()
+	m.partitions.all() // until it is read, the list holds on to the removed replicas
 	for _, notify := range notifications {
 		notify()
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -42,8 +43,8 @@ type MixedCluster struct {
 		// ours says of each broker whether its last known registration was ours. For a broker that this
 		// process has never seen registered, it has true if the ensemble has its mark, and otherwise nothing.
 		ours   map[cluster.BrokerID]bool
-		image  *metadata.Image
-		absent []cluster.BrokerID // have replicas in image, and are not alive
+		image  weak.Pointer[metadata.Image] // an old one must not keep deleted topics in memory
+		absent []cluster.BrokerID           // have replicas in image, and are not alive
 	}
 }
 
@@ -99,10 +100,10 @@ func (m *MixedCluster) Check() error {
 }
 
 func (m *MixedCluster) absentLocked(image *metadata.Image) []cluster.BrokerID {
-	if image == m.mu.image {
+	if image == m.mu.image.Value() {
 		return m.mu.absent
 	}
-	m.mu.image, m.mu.absent = image, nil
+	m.mu.image, m.mu.absent = weak.Make(image), nil
 	for topic := range image.Topics() {
 		for _, p := range topic.Partitions {
 			if p == nil {

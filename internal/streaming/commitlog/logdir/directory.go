@@ -61,7 +61,7 @@ type Directory struct {
 	HighWatermarkMoved atomic.Bool
 
 	CleanShutdown bool                              // the mark was there at start
-	FoundLogs     map[cluster.TopicPartition]string // partition directories found at start
+	FoundLogs     map[cluster.TopicPartition]string // partition directories found at start, until they are loaded
 	FoundFutures  []FoundFuture                     // the same
 	LogCount      atomic.Int64                      // hosted logs and futures
 	cordoned      atomic.Bool                       // it gets no new logs
@@ -155,10 +155,23 @@ func (d *Directory) read() error {
 	if err := d.list(); err != nil {
 		return err
 	}
+	d.forgetAbsentLogs()
 	if _, err := d.FS.Stat(d.HighWatermarks.path); !d.hasMeta && errors.Is(err, fs.ErrNotExist) {
 		return d.removeEmptiedFolders()
 	}
 	return nil
+}
+
+// forgetAbsentLogs removes the offsets that a process leaves in the checkpoints if it dies soon after a deletion.
+func (d *Directory) forgetAbsentLogs() {
+	for _, checkpoint := range d.Checkpoints() {
+		for tp := range checkpoint.written {
+			if d.FoundLogs[tp] == "" && !slices.ContainsFunc(d.FoundFutures, func(f FoundFuture) bool { return f.TP == tp }) {
+				checkpoint.Remove(tp)
+				d.HighWatermarkMoved.Store(true)
+			}
+		}
+	}
 }
 
 // removeEmptiedFolders is for a directory that has lost its files, but not its folders. An empty folder
