@@ -1,7 +1,7 @@
 // Command sim runs simulated clusters with faults, and checks invariants all the time. Its worlds are
 // brokers with their clients (streaming), whose zones fail (guarantees) or with tiered storage (tiering),
-// a cluster that follows another (standby), transactions in a power failure (orphans), and an ensemble of coordinators.
-// A seed determines the whole run.
+// a cluster that follows another (standby), transactions in a power failure (orphans), clusters that grow old (aging),
+// and an ensemble of coordinators. A seed determines the whole run.
 //
 //	go run ./sim -seeds 1000                          many runs of all worlds; prints failed seeds
 //	go run ./sim -enumerate                           every short sequence of faults (the world sequences)
@@ -27,14 +27,14 @@ import (
 	"understudy/sim/streaming"
 )
 
-var worlds = []*engine.World{&streaming.World, &streaming.Guarantees, &streaming.Sequences, &streaming.Tiering, &streaming.Standby, &streaming.Orphans, &coordination.World}
+var worlds = []*engine.World{&streaming.World, &streaming.Guarantees, &streaming.Sequences, &streaming.Tiering, &streaming.Standby, &streaming.Orphans, &streaming.Aging, &coordination.World}
 
 func main() {
 	seed := flag.Uint64("seed", 0, "run this seed, and print its trace")
 	shrink := flag.Bool("shrink", false, "with -seed: look for a short schedule that breaks the same invariant, and print its trace")
 	seeds := flag.Int("seeds", 0, "run this many seeds")
 	from := flag.Uint64("from", uint64(time.Now().UnixNano())%1_000_000_000, "the first of -seeds")
-	name := flag.String("world", "", "streaming, guarantees, sequences, tiering, standby, orphans, coordination or all; default: streaming with -seed, all with -seeds")
+	name := flag.String("world", "", "streaming, guarantees, sequences, tiering, standby, orphans, aging, coordination or all; default: streaming with -seed, all with -seeds")
 	workers := flag.Int("workers", 2, "how many runs at the same time")
 	scale := flag.Float64("scale", 1, "how long a run is")
 	keepGoing := flag.Bool("keep-going", false, "run all seeds even if some fail")
@@ -78,7 +78,7 @@ func main() {
 		}
 	}
 	if !known {
-		fmt.Fprintf(os.Stderr, "sim: there is no world %q: -world is streaming, guarantees, sequences, tiering, standby, orphans, coordination or all\n", *name)
+		fmt.Fprintf(os.Stderr, "sim: there is no world %q: -world is streaming, guarantees, sequences, tiering, standby, orphans, aging, coordination or all\n", *name)
 		os.Exit(2)
 	}
 	if !ok {

@@ -42,6 +42,8 @@ func TestMutations(t *testing.T) {
 		mutant.List{Package: "streaming", World: "streaming", Bugs: machineBugs},
 		mutant.List{Package: "streaming", World: "tiering", Bugs: tieringBugs},
 		mutant.List{Package: "streaming", World: "orphans", Bugs: orphanBugs},
+		mutant.List{Package: "streaming", World: "aging", Bugs: agingBugs},
+		mutant.List{Package: "streaming", World: "aging", Bugs: leakBugs, Deep: true},
 		mutant.List{Package: "streaming", World: "sequences", Bugs: sequenceBugs, Deep: true},
 		mutant.List{Package: "coordination", World: "coordination", Bugs: coordinationBugs})
 }

@@ -17,6 +17,7 @@ var seeds = map[string]struct{ usual, long int }{
 	"tiering":      {usual: 4, long: 100},
 	"standby":      {usual: 4, long: 100},
 	"orphans":      {usual: 8, long: 60},
+	"aging":        {usual: 1, long: 16},
 	"coordination": {usual: 30, long: 500},
 }
 
@@ -28,6 +29,7 @@ var does = map[string]map[string]int{
 	"tiering":      {"records committed": 100, "local starts moved": 3, "remote reads": 2},
 	"standby":      {"records copied": 50, "acknowledged batches": 50},
 	"orphans":      {"orphans": 1},
+	"aging":        {"visits": 4, "days": 50},
 	"coordination": {"entries": 30, "answers": 50},
 }
 

@@ -54,6 +54,9 @@ func (c *Coroutines) Go(run func()) {
 	c.loops = append(c.loops, l)
 }
 
+// Count returns how many loops have not ended.
+func (c *Coroutines) Count() int { return len(c.loops) }
+
 // At calls a function, which must not wait, at a time or later.
 func (c *Coroutines) At(at time.Time, do func()) { c.alarm(at, do) }
 

@@ -35,6 +35,8 @@ type Run struct {
 	steps atomic.Int64
 	out   io.Writer // the trace; nil: none
 
+	stepsAtSkip int64 // stepsMax counts from here
+
 	only      string // World.Only
 	processes []*Coroutines
 }
@@ -100,7 +102,7 @@ func (r *Run) Steps() int { return int(r.steps.Load()) }
 
 // Step counts a step. Advance does so for every event.
 func (r *Run) Step() {
-	if r.steps.Add(1) > stepsMax {
+	if r.steps.Add(1)-r.stepsAtSkip > stepsMax {
 		r.Fail(NoProgress, "%d steps: the simulated system runs in circles", r.Steps())
 	}
 }
@@ -113,7 +115,7 @@ func (r *Run) Advance(until time.Duration, idle func() bool) {
 			return
 		}
 		next := heap.Pop(&r.queue).(*event)
-		r.now = next.at
+		r.now = max(r.now, next.at)
 		r.Step()
 		next.do()
 	}
@@ -121,6 +123,13 @@ func (r *Run) Advance(until time.Duration, idle func() bool) {
 		panic(stopped{})
 	}
 	r.now = until
+}
+
+// Skip lets time pass without events, as if all machines slept. The events of that time happen afterwards, in their order.
+// Skipped time does not count towards Options.End.
+func (r *Run) Skip(d time.Duration) {
+	r.Trace("skip", "%v", d)
+	r.now, r.end, r.stepsAtSkip = r.now+d, r.end+d, r.steps.Load()
 }
 
 // Fail ends the run: an invariant is broken. It only returns if World.Only mutes the invariant.

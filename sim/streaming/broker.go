@@ -20,6 +20,7 @@ import (
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/replication"
+	"understudy/internal/streaming/standby/plan"
 	"understudy/sim/engine"
 )
 
@@ -44,6 +45,7 @@ type broker struct {
 	disk        *vfs.Mem
 	clockOffset time.Duration
 	clockRate   float64
+	clockStep   time.Duration // of the wall clock alone
 
 	incarnation int
 	up          bool
@@ -128,9 +130,18 @@ func newBroker(w *world, id cluster.BrokerID) *broker {
 	}
 }
 
-// clock is the broker's wall clock.
+// clock is the broker's time.Now.
 func (b *broker) clock() time.Time {
-	return time.Unix(1_700_000_000, 0).Add(b.clockOffset + time.Duration(float64(b.w.Now())*b.clockRate))
+	passed := b.clockOffset + time.Duration(float64(b.w.Now())*b.clockRate)
+	wall := time.Unix(1_700_000_000, 0).Add(passed + b.clockStep)
+	if b.w.config.ages {
+		return engine.Reading(wall, passed)
+	}
+	return wall
+}
+
+func (b *broker) clockTrusted(now time.Time) bool {
+	return b.serving != nil && b.serving.ClockTrusted(now)
 }
 
 // stepAt has the process do something at a time of its clock.
@@ -284,12 +295,15 @@ func (b *broker) start() {
 	if w.config.smallDisks {
 		b.useSmallDisks()
 	}
+	if w.config.ages {
+		b.disk.Now = b.clock
+	}
 	b.opening = true
 	logs, err := commitlog.Open(commitlog.Config{
 		Dirs: w.config.logDirs(), FS: vfs.WithFaults(b.disk, b.script(b.incarnation)), BrokerID: b.id,
 		RecoveryThreads: 1, FlushBytes: w.config.flushBytes, Stepped: true, Now: b.clock, Logger: b.logger(),
 		Periods: w.config.logPeriods(), Tiered: w.config.tiers, OnDirFailure: b.dirFailed, Bare: w.config.chunk > 0,
-		SyncAfter: w.config.syncAfter(),
+		SyncAfter: w.config.syncAfter(), Compact: w.config.ages, ClockTrusted: b.clockTrusted,
 	})
 	b.opening = false
 	if err != nil {
@@ -360,6 +374,9 @@ func clientIDOf(client node) string { return fmt.Sprintf("client-%d", client) }
 func (b *broker) serveOn(connection uint64, request kmsg.Request, clientID string, done func(kmsg.Response, error)) {
 	if b.waitsForDisk(request, func() { b.serveOn(connection, request, clientID, done) }) {
 		return
+	}
+	if request.Key() == kmsg.DescribeCluster.Int16() { // an order. Real connections name their software, and so pass a fence.
+		clientID = plan.ClientID
 	}
 	handledAtOnce := b.meta.Image().Complete() && !b.serving.Holds(clientID, connection)
 	if produce, ok := request.(*kmsg.ProduceRequest); ok && b.rep.AppendsWait() {

@@ -764,13 +764,16 @@ func (c *checker) stateWritten(p *partitionTruth, path string) {
 		c.w.Fail("state-node", "%v", err)
 	}
 	c.w.Trace("state", "%v: %s version %d", p, data, stat.Version)
-	before := p.state()
+	before, writes := p.state(), 0
+	if before != nil {
+		writes = int(before.PartitionEpoch) + 1
+	}
 	switch {
 	case c.writer != c.epoch || state.ControllerEpoch != c.epoch:
 		c.w.Fail("isr-by-controller", "%s was written in epoch %d as of controller epoch %d; the controller's epoch is %d",
 			path, c.writer, state.ControllerEpoch, c.epoch)
-	case int(stat.Version) != len(p.states):
-		c.w.Fail("state-node", "%s has version %d after %d writes", path, stat.Version, len(p.states))
+	case int(stat.Version) != writes:
+		c.w.Fail("state-node", "%s has version %d after %d writes", path, stat.Version, writes)
 	case len(state.ISR) == 0 || state.Leader >= 0 && !slices.Contains(state.ISR, state.Leader):
 		c.w.Fail("state-node", "%s: leader %d is not in the ISR %v", path, state.Leader, state.ISR)
 	case before != nil && (state.LeaderEpoch < before.LeaderEpoch || state.Leader != before.Leader && state.LeaderEpoch == before.LeaderEpoch):

@@ -111,8 +111,9 @@
 // Tiered storage, in Tiering. The store is slow, hangs, refuses, or reports a failure after a call has taken
 // effect. Records expire by time and by size. Readers begin again at the log start, and search by time.
 //
-// Not simulated: retention in the other worlds, elections that lose committed records,
-// compaction of the coordinators' topics, groups that change between the classic and the consumer protocol,
+// Only Aging also has retention, compacts the coordinators' topics, and sets clocks.
+//
+// Not simulated: elections that lose committed records, groups that change between the classic and the consumer protocol,
 // and a power loss of all brokers without flush.messages.
 //
 // A run ends early only in the states that elections.go names.
@@ -182,6 +183,8 @@
 //	retention-early        no log start passes a record, and no copy of it is deleted, within its retention
 //	waits-for-store        a store that hangs delays no write, election or local fetch, and has no broker reported
 //	tier-backlog           after the last fault, all segments are copied and leave the disks, and unneeded copies go
+//	expired-early          in Aging, last week's records and offsets exist, whatever one machine's clock has shown
+//	left-behind            ... and a month after the last client, tables, files and znodes are as small as in a new cluster
 //	read, recovery, disk   logs can be opened and read, and are given up only after a fault
 //	identical-state        two machines with the same entries have the same state, also after a snapshot
 //	session-life           no ephemeral znode survives its session, and no process takes the session of one that runs

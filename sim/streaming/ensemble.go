@@ -18,16 +18,17 @@ import (
 // ensemble represents ZooKeeper: one machine that applies each request immediately. The twin
 // gets the same entries.
 type ensemble struct {
-	w        *world
-	machine  *znode.Machine
-	twin     *znode.Machine
-	watches  *watch.Table[jute.SessionID]
-	sessions map[jute.SessionID]*zkSession
-	order    []jute.SessionID // of sessions, by age
-	lastID   jute.SessionID
-	entries  int
-	back     time.Duration // when the ensemble has restarted
-	lossy    *rand.Rand    // says which connections break under an operation; nil: none
+	w         *world
+	machine   *znode.Machine
+	twin      *znode.Machine
+	watches   *watch.Table[jute.SessionID]
+	sessions  map[jute.SessionID]*zkSession
+	order     []jute.SessionID // of sessions, by age
+	lastID    jute.SessionID
+	entries   int
+	back      time.Duration // when the ensemble has restarted
+	clockStep time.Duration // how wrong its wall clock is
+	lossy     *rand.Rand    // says which connections break under an operation; nil: none
 }
 
 // zkSession is the ensemble's state of a broker's session.
@@ -59,7 +60,9 @@ func newEnsemble(w *world) *ensemble {
 
 var openAuth = []jute.ID{{Scheme: "ip", ID: "127.0.0.1"}}
 
-func (c *ensemble) timeMs() int64 { return 1_700_000_000_000 + c.w.Now().Milliseconds() }
+func (c *ensemble) timeMs() int64 {
+	return 1_700_000_000_000 + (c.w.Now() + c.clockStep).Milliseconds()
+}
 
 // apply performs one request as a log entry of its own, on both machines.
 func (c *ensemble) apply(request znode.Request) (result znode.Result) {

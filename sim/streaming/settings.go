@@ -16,6 +16,7 @@ import (
 	consumerprotocol "understudy/internal/streaming/group/consumer"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/tiering/archive"
+	"understudy/internal/streaming/txn"
 )
 
 const messageMaxBytes = 2000
@@ -68,6 +69,9 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 		useDefaults(&config)
 		config.Reconnect = b.reconnect
 	}
+	if w.config.ages {
+		useLongTimes(&config)
+	}
 	if w.sites != nil {
 		w.sites.equip(b, &config)
 	}
@@ -117,6 +121,11 @@ func (w *world) topicConfig(topic string) commitlog.LogConfig {
 		config.Delete, config.Compact, config.SegmentMs = false, true, 300
 		config.Compaction.MinDirtyRatio, config.Compaction.DeleteRetentionMs = 0.05, s.deleteRetention.Milliseconds()
 	}
+	if w.config.ages {
+		config.RetentionMs = keptFor.Milliseconds()
+		config.Compact = topic == group.Topic || topic == txn.Topic
+		config.Delete = !config.Compact
+	}
 	return config
 }
 
@@ -138,7 +147,7 @@ func (c *config) syncAfter() time.Duration {
 }
 
 func (w *world) flusherInterval() time.Duration {
-	if w.config.scripted {
+	if w.config.scripted || w.config.ages {
 		return 250 * time.Millisecond
 	}
 	return w.Between(300*time.Millisecond, 1200*time.Millisecond)

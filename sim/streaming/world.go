@@ -27,7 +27,7 @@ type world struct {
 	*engine.Run
 	config config
 	id     string // the cluster's
-	sites  *sites // nil unless it is one of the two clusters of Standby
+	sites  *sites // nil unless it is one of the clusters of Standby or Aging
 
 	ensemble         *ensemble
 	brokers          []*broker
@@ -94,6 +94,7 @@ type config struct {
 	compactsTransactions        bool          // the topic of transactions has cleanup.policy=compact
 	keepsDeletions              bool          // ... and a delete.retention.ms that is longer than the run
 	losesRecords                bool          // committed ones, so the checker does not follow the logs; see Orphans
+	ages                        bool          // see Aging
 	tier                        tierConfig    // see Tiering
 
 	// scripted is set for Sequences. Nothing fails or starts by chance, TCP repeats what a cut has dropped, and brokers

@@ -27,6 +27,16 @@ type Mem struct {
 	locks map[string]bool
 
 	capacities map[string]capacity // by directory; see SetCapacity
+
+	// Now gives files their times; nil: time.Now. Set it before any use. Copies do not inherit it.
+	Now func() time.Time
+}
+
+func (m *Mem) now() time.Time {
+	if m.Now != nil {
+		return m.Now()
+	}
+	return time.Now()
 }
 
 // NewMem returns an empty file system.
@@ -184,14 +194,14 @@ func (m *Mem) open(op, path string, create, truncate bool) (File, error) {
 		return nil, &fs.PathError{Op: op, Path: path, Err: errIsDirectory}
 	case *memInode:
 		if truncate {
-			node.truncate(0)
+			node.truncate(0, m.now())
 		}
 		return &memFile{mem: m, inode: node, name: name, path: path, position: int64(len(node.data))}, nil
 	}
 	if !create {
 		return nil, &fs.PathError{Op: op, Path: path, Err: fs.ErrNotExist}
 	}
-	inode := &memInode{modified: time.Now()}
+	inode := &memInode{modified: m.now()}
 	dir.entries[name] = inode
 	return &memFile{mem: m, inode: inode, name: name, path: path}, nil
 }
@@ -376,17 +386,17 @@ func (l memLock) Close() error {
 	return nil
 }
 
-func (i *memInode) truncate(size int64) {
+func (i *memInode) truncate(size int64, now time.Time) {
 	if size <= int64(len(i.data)) {
 		i.data = i.data[:size]
 	} else {
 		i.data = append(i.data, make([]byte, size-int64(len(i.data)))...)
 	}
 	i.clean = min(i.clean, size)
-	i.modified = time.Now()
+	i.modified = now
 }
 
-func (i *memInode) writeAt(p []byte, offset int64) {
+func (i *memInode) writeAt(p []byte, offset int64, now time.Time) {
 	i.clean = min(i.clean, offset, int64(len(i.data)))
 	if end := offset + int64(len(p)); end > int64(len(i.data)) {
 		// The array may still hold bytes from before a truncate. Clear them: a gap before offset
@@ -396,7 +406,7 @@ func (i *memInode) writeAt(p []byte, offset int64) {
 		clear(i.data[length:])
 	}
 	copy(i.data[offset:], p)
-	i.modified = time.Now()
+	i.modified = now
 }
 
 func (i *memInode) sync() {
@@ -465,7 +475,7 @@ func (f *memFile) Truncate(size int64) error {
 		return err
 	}
 	defer unlock()
-	f.inode.truncate(size)
+	f.inode.truncate(size, f.mem.now())
 	return nil
 }
 

@@ -79,7 +79,7 @@ func (f *memFile) writeLocked(p []byte, offset int64) (n int, err error) {
 		}
 	}
 	if len(p) > 0 || err == nil {
-		f.inode.writeAt(p, offset)
+		f.inode.writeAt(p, offset, f.mem.now())
 	}
 	return len(p), err
 }
