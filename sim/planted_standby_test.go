@@ -37,7 +37,7 @@ var standbyBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a failover keeps the transactional ids",
-		Edits:   when("internal/streaming/standby/leader.go", "r.tp.Topic == cluster.TransactionsTopic", "false"),
+		Edits:   expr("internal/streaming/standby/leader.go", "lifecycle.EncodeKey(id)", `lifecycle.EncodeKey(id + "-")`),
 		Proves:  []string{"failover-commits"},
 		Because: "producers commit transactions whose records are gone",
 	},

@@ -65,7 +65,7 @@ func (s *Slice) leaveOutEmpty() error {
 		if err != nil {
 			return err
 		}
-		if !header.Filler() {
+		if header.Count() != 0 {
 			kept.add(position, size)
 		}
 		position += size

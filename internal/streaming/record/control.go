@@ -72,9 +72,6 @@ func BuildMarker(marker Marker, producerID int64, producerEpoch int16, leaderEpo
 // out. It is far above the ids that producers get, and must not count as one.
 const GapProducerID int64 = 1 << 48
 
-// Filler reports whether a batch has nothing for a consumer. The header is enough.
-func (b Batch) Filler() bool { return b.Count() == 0 }
-
 // OnlyControl reports whether all of some batches are control batches.
 func OnlyControl(batches []byte) bool {
 	for batch, err := range All(batches) {

@@ -11,10 +11,8 @@ import (
 
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/streaming/standby/source"
-	"understudy/internal/streaming/txn/lifecycle"
 )
 
 // Before a switch, each leader finds out whether its coordinators would serve what the source's do.
@@ -22,9 +20,8 @@ import (
 // inspection is how far a leader has read a partition of a coordinator's topic. So little is left to read after the fence.
 type inspection struct {
 	sync.Mutex
-	next   cluster.Offset
-	began  time.Time
-	groups *plan.Groups
+	*reading
+	began time.Time
 }
 
 // inspectionLife is far below the time after which compaction removes a marker or a tombstone.
@@ -35,30 +32,12 @@ func (r *replica) inspect(until time.Time) error {
 	in := &r.inspection
 	in.Lock()
 	defer in.Unlock()
-	if now := r.runner.Now(); now.Sub(in.began) > inspectionLife {
-		in.next, in.began, in.groups = 0, now, plan.NewGroups()
+	if now := r.runner.Now(); now.Sub(in.began) > inspectionLife || in.unreadable != nil {
+		in.reading, in.began = newReading(), now
 	}
-	visit := in.groups.Replay
-	if r.tp.Topic == cluster.TransactionsTopic {
-		visit = checkTransactionRecord
-	}
-	for end := r.log.HighWatermark(); in.next < end; {
-		if r.runner.Now().After(until) {
-			return waiting(fmt.Sprintf("broker %d is reading the records of groups and transactions", r.ID))
-		}
-		next, err := r.scan(in.next, end, visit)
-		if err != nil {
-			return err
-		}
-		in.next = next
-	}
-	return nil
-}
-
-func checkTransactionRecord(_ record.Batch, r *record.Record) error {
-	_, known, err := lifecycle.DecodeKey(r.Key)
-	if known && r.Value != nil {
-		_, err = lifecycle.DecodeValue(r.Value)
+	err := r.readOn(in.reading, r.log.HighWatermark(), until)
+	if in.unreadable != nil {
+		return fmt.Errorf("%v: %w", r.tp, in.unreadable)
 	}
 	return err
 }

@@ -4,17 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/peers"
-	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/standby/plan"
+	"understudy/internal/streaming/statemachine"
 	"understudy/internal/streaming/txn/lifecycle"
 )
 
@@ -77,58 +75,15 @@ func (c *copier) names(producers []int64) (found []plan.Transaction, err error) 
 		if r.tp.Topic != cluster.TransactionsTopic {
 			return
 		}
-		latest, failure := r.latestValues()
+		stored, failure := r.readAll()
 		err = errors.Join(err, failure)
-		for _, key := range slices.Sorted(maps.Keys(latest)) {
-			id, _, _ := lifecycle.DecodeKey([]byte(key)) // a name is only a help
-			if value, unreadable := lifecycle.DecodeValue(latest[key]); unreadable == nil && slices.Contains(producers, value.ProducerID) {
-				found = append(found, plan.Transaction{ID: id, ProducerID: value.ProducerID})
+		for _, id := range stored.transactions.IDs() {
+			if producer := stored.transactions.ProducerID(id); slices.Contains(producers, producer) {
+				found = append(found, plan.Transaction{ID: id, ProducerID: producer})
 			}
 		}
 	})
 	return found, err
-}
-
-// scan visits the records of one read, also markers, and returns where the next one begins.
-func (r *replica) scan(from, end cluster.Offset, visit func(record.Batch, *record.Record) error) (cluster.Offset, error) {
-	data, err := r.read(max(from, r.log.LocalStartOffset()), readBytes, end)
-	if err != nil || len(data) == 0 {
-		return end, err
-	}
-	for batch, err := range record.All(data) {
-		if err != nil {
-			return from, err
-		}
-		for next, err := range batch.Records(commitlog.DecompressedMax) {
-			if err == nil {
-				err = visit(batch, &next)
-			}
-			if err != nil {
-				return from, fmt.Errorf("%v, offset %d: %w", r.tp, max(next.Offset, batch.BaseOffset()), err)
-			}
-		}
-	}
-	return plan.End(data), nil
-}
-
-// replay visits a whole log.
-func (r *replica) replay(visit func(record.Batch, *record.Record)) (err error) {
-	for from, end := r.log.LocalStartOffset(), r.log.EndOffset(); from < end && err == nil; {
-		from, err = r.scan(from, end, func(batch record.Batch, one *record.Record) error { visit(batch, one); return nil })
-	}
-	return err
-}
-
-// latestValues returns what a compacted log without transactions says.
-func (r *replica) latestValues() (map[string][]byte, error) {
-	latest := map[string][]byte{}
-	return latest, r.replay(func(_ record.Batch, one *record.Record) {
-		if one.Value == nil {
-			delete(latest, string(one.Key))
-		} else {
-			latest[string(one.Key)] = slices.Clone(one.Value)
-		}
-	})
 }
 
 // seal appends what the logs lack after a failover.
@@ -146,10 +101,7 @@ func (r *replica) seal(state *plan.State, cuts plan.Cuts) {
 	if sealed || !r.permitted || r.epoch.Behind(state.Floor) {
 		return
 	}
-	batches, err := r.ending(cuts)
-	if err == nil && len(batches) > 0 {
-		err = r.append(batches, r.epoch)
-	}
+	err := r.appendEnding(cuts)
 	r.update(func() {
 		if err != nil {
 			r.failure = err.Error()
@@ -159,26 +111,21 @@ func (r *replica) seal(state *plan.State, cuts plan.Cuts) {
 	})
 }
 
-func (r *replica) ending(cuts plan.Cuts) ([]byte, error) {
-	tail, nowMs := plan.Tail{End: r.log.EndOffset(), Producers: r.log.Producers().List()}, r.runner.Now().UnixMilli()
-	if r.tp.Topic == cluster.TransactionsTopic {
-		latest, err := r.latestValues()
-		if err != nil {
-			return nil, err
-		}
-		for _, key := range slices.Sorted(maps.Keys(latest)) {
-			tail.Changes = append(tail.Changes, plan.Change{Key: []byte(key)})
-		}
+func (r *replica) appendEnding(cuts plan.Cuts) error {
+	stored, err := r.readAll()
+	if err != nil {
+		return err
 	}
-	if r.tp.Topic == cluster.OffsetsTopic {
-		groups := plan.NewGroups()
-		// The coordinator passes over an unreadable record, too.
-		if err := r.replay(func(batch record.Batch, one *record.Record) { _ = groups.Replay(batch, one) }); err != nil {
-			return nil, err
-		}
-		tail.Changes = groups.Limit(cuts, nowMs)
+	nowMs := r.runner.Now().UnixMilli()
+	changes := stored.groups.Limit(cuts.Of, nowMs)
+	for _, id := range stored.transactions.IDs() {
+		changes = append(changes, statemachine.Record{Key: lifecycle.EncodeKey(id)})
 	}
-	return plan.Seal(&tail, nowMs)
+	batches, err := plan.Seal(r.log.EndOffset(), r.log.Producers().List(), changes, nowMs)
+	if err != nil || len(batches) == 0 {
+		return err
+	}
+	return r.append(batches, r.epoch)
 }
 
 // verify compares the committed records on this broker's disk with the source's, from an offset on.

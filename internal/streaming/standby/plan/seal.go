@@ -6,6 +6,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
+	"understudy/internal/streaming/statemachine"
 )
 
 // After a failover, the logs lack the source's last records. Each leader seals its log before a client writes:
@@ -29,35 +30,21 @@ func (c Cuts) Of(tp cluster.TopicPartition) (cut cluster.Offset, known bool) {
 	return 0, len(c) > 0 && cluster.RulesOf(tp.Topic).Copied()
 }
 
-// Change is a record for a coordinator's topic.
-type Change struct {
-	Key, Value []byte
-	Headers    []record.Header
-}
-
-// Tail is the end of a log that is to be sealed.
-type Tail struct {
-	End       cluster.Offset
-	Producers []producers.State
-	Changes   []Change
-}
-
-// Seal returns the batches that a log lacks. A log without open transactions or changes still ends with its last record.
-func Seal(tail *Tail, nowMs int64) (batches []byte, err error) {
-	next := tail.End
+// Seal returns the batches that a log lacks at its end. Without open transactions or changes, it still ends with its last record.
+func Seal(next cluster.Offset, known []producers.State, changes []statemachine.Record, nowMs int64) (batches []byte, err error) {
 	add := func(batch record.Batch) {
 		batch.SetBaseOffset(next)
 		batches, next = append(batches, batch...), batch.NextOffset()
 	}
-	for _, p := range tail.Producers {
+	for _, p := range known {
 		if p.TxnFirstOffset != cluster.NoOffset {
 			add(record.BuildMarker(record.Marker{Type: record.Abort, CoordinatorEpoch: max(p.CoordinatorEpoch, 0)}, p.ProducerID, p.Epoch, 0, nowMs))
 		}
 	}
 	const changesEach = 100
-	for changes := range slices.Chunk(tail.Changes, changesEach) {
+	for some := range slices.Chunk(changes, changesEach) {
 		builder := record.NewBuilder(record.DefaultOptions())
-		for _, c := range changes {
+		for _, c := range some {
 			builder.Append(nowMs, c.Key, c.Value, c.Headers...)
 		}
 		batch, err := builder.Build()

@@ -10,6 +10,7 @@ import (
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/producers"
+	"understudy/internal/streaming/statemachine"
 )
 
 var tp0 = cluster.TopicPartition{Topic: "t"}
@@ -98,14 +99,15 @@ func TestNoOrderOfOrdersOpensBothSides(t *testing.T) {
 func TestSeal(t *testing.T) {
 	open := []producers.State{{ProducerID: 1, TxnFirstOffset: cluster.NoOffset}, {ProducerID: 2, TxnFirstOffset: 3}}
 	for name, test := range map[string]struct {
-		tail Tail
-		want [][2]int64 // the producer and the last offset of each batch
+		known   []producers.State
+		changes []statemachine.Record
+		want    [][2]int64 // the producer and the last offset of each batch
 	}{
-		"no open transaction": {Tail{End: 5, Producers: open[:1]}, nil},
-		"an open transaction": {Tail{End: 5, Producers: open}, [][2]int64{{2, 5}}},
-		"transactional ids":   {Tail{End: 5, Changes: []Change{{Key: []byte{1}}, {Key: []byte{2}}}}, [][2]int64{{-1, 6}}},
+		"no open transaction": {open[:1], nil, nil},
+		"an open transaction": {open, nil, [][2]int64{{2, 5}}},
+		"transactional ids":   {nil, []statemachine.Record{{Key: []byte{1}}, {Key: []byte{2}}}, [][2]int64{{-1, 6}}},
 	} {
-		batches, err := Seal(&test.tail, 0)
+		batches, err := Seal(5, test.known, test.changes, 0)
 		must.NoError(t, err)
 		var got [][2]int64
 		for _, batch := range split(batches) {

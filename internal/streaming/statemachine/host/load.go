@@ -138,13 +138,13 @@ func (r *reading) replay(data []byte) error {
 		if err := batch.Check(); err != nil {
 			return fmt.Errorf("batch at offset %d: %w", batch.BaseOffset(), err)
 		}
-		r.note(replayBatch(r.image, batch))
+		r.note(ReplayBatch(r.image, batch))
 	}
 	return nil
 }
 
-// replayBatch returns the first error, and continues after it.
-func replayBatch(image Reader, batch record.Batch) (unreadable error) {
+// ReplayBatch passes a batch to a reader. It returns the first error, and continues after it.
+func ReplayBatch(image Reader, batch record.Batch) (unreadable error) {
 	if batch.Control() {
 		marker, known, err := batch.Marker()
 		if err != nil || !known {

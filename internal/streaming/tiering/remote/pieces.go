@@ -159,7 +159,7 @@ type extent struct {
 // locate finds the batches for a read, and reports whether there are any, even if the first does not fit.
 func (p *piece) locate(from, upTo cluster.Offset, limits Limits) (found extent, exists bool) {
 	for batch := range record.All(p.data) {
-		useless := batch.LastOffset() < from || limits.OnlyRecords && batch.Filler()
+		useless := batch.LastOffset() < from || (limits.OnlyRecords && batch.Count() == 0)
 		switch {
 		case batch.BaseOffset() >= upTo, useless && exists:
 			return found, exists

@@ -307,13 +307,13 @@ func TestALoadedStateIsWrittenAgain(t *testing.T) {
 
 func FuzzRecords(f *testing.F) {
 	m := Metadata{ProducerID: 7, ProducerEpoch: 2, Timeout: time.Second, Status: Ongoing, Partitions: part0, StartMs: 5, UpdateMs: 6}
-	f.Add(encodeKey("tx"), encodeValue(&m))
+	f.Add(EncodeKey("tx"), encodeValue(&m))
 	f.Add([]byte{0, 1}, encodeValue(&Metadata{StartMs: -1}))
 	onlyNext := kmsg.TxnMetadataValue{Version: 1, PreviousProducerID: NoProducer, NextProducerID: 7, NextProducerEpoch: noEpoch}
 	f.Add([]byte{0, 0}, onlyNext.AppendTo(nil))
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		if id, known, err := DecodeKey(key); err == nil && known {
-			if again, _, err := DecodeKey(encodeKey(id)); err != nil || again != id {
+			if again, _, err := DecodeKey(EncodeKey(id)); err != nil || again != id {
 				t.Fatalf("%q became %q, %v", id, again, err)
 			}
 		}

@@ -25,7 +25,8 @@ const (
 	renewingVersion = 2
 )
 
-func encodeKey(id string) []byte {
+// EncodeKey returns the key of a transactional id's records.
+func EncodeKey(id string) []byte {
 	key := kmsg.TxnMetadataKey{TransactionalID: id}
 	return key.AppendTo(nil)
 }

@@ -209,7 +209,7 @@ func (t *Transaction) Expire(now time.Time, out *statemachine.Effects) {
 		return
 	}
 	t.writing = true
-	out.Write(statemachine.Write{Records: []statemachine.Record{{Key: encodeKey(t.id)}}, Acknowledged: true,
+	out.Write(statemachine.Write{Records: []statemachine.Record{{Key: EncodeKey(t.id)}}, Acknowledged: true,
 		OnComplete: func(now time.Time, err error, out *statemachine.Effects) {
 			t.writing = false
 			if err == nil {
@@ -225,7 +225,7 @@ func (t *Transaction) Expire(now time.Time, out *statemachine.Effects) {
 func (t *Transaction) write(now time.Time, next Metadata, out *statemachine.Effects, done func(now time.Time, code *kerr.Error, out *statemachine.Effects)) {
 	next.UpdateMs = now.UnixMilli()
 	t.writing = true
-	state := statemachine.Record{Key: encodeKey(t.id), Value: encodeValue(&next)}
+	state := statemachine.Record{Key: EncodeKey(t.id), Value: encodeValue(&next)}
 	if len(t.receipts) > 0 {
 		state.Headers = []record.Header{{Key: ReceiptsHeader, Value: t.receipts}}
 	}

@@ -1,4 +1,4 @@
-package plan
+package group
 
 import (
 	"cmp"
@@ -10,16 +10,16 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group/records"
 	"understudy/internal/streaming/record"
+	"understudy/internal/streaming/standby/plan"
+	"understudy/internal/streaming/statemachine/host"
 )
 
 func TestAFailoverLimitsGroupsOnce(t *testing.T) {
-	groups, missing := NewGroups(), cluster.TopicPartition{Topic: "missing"}
+	groups, tp0, missing := NewStored(), cluster.TopicPartition{Topic: "t"}, cluster.TopicPartition{Topic: "missing"}
 	replay := func(batches []byte, err error) {
 		must.NoError(t, err)
-		for _, batch := range split(batches) {
-			for r, err := range batch.Records(inflatedMax) {
-				must.NoError(t, cmp.Or(err, groups.Replay(batch, &r)))
-			}
+		for batch, err := range record.All(batches) {
+			must.NoError(t, cmp.Or(err, host.ReplayBatch(groups, batch), groups.Finish()))
 		}
 	}
 	write := func(producer int64, key, value []byte) {
@@ -48,20 +48,20 @@ func TestAFailoverLimitsGroupsOnce(t *testing.T) {
 	running := kmsg.GroupMetadataValue{Version: 3, ProtocolType: "consumer", Generation: 7, Members: make([]kmsg.GroupMetadataValueMember, 1)}
 	write(0, records.EncodeGroupKey("ahead"), running.AppendTo(nil))
 
-	if changes := groups.Limit(Cuts{}, 6); len(changes) != 1 {
+	if changes := groups.Limit(plan.Cuts(nil).Of, 6); len(changes) != 1 {
 		t.Errorf("without known cuts, there are %d changes", len(changes))
 	}
-	cuts := Cuts{tp0.Topic: {5}}
-	replay(Seal(&Tail{Changes: groups.Limit(cuts, 6)}, 6))
+	cuts := plan.Cuts{tp0.Topic: {5}}
+	replay(plan.Seal(0, nil, groups.Limit(cuts.Of, 6), 6))
 	for group, offset := range want {
 		if got := groups.Offset(group, tp0); got != offset {
 			t.Errorf("%s is at %d, want %d", group, got, offset)
 		}
 	}
-	if g := groups.classic["ahead"]; len(g.Members) > 0 || g.Generation != 8 || g.ProtocolType != "consumer" || groups.Offset("ahead", missing) != 0 {
+	if g := groups.group("ahead").metadata; len(g.Members) > 0 || g.Generation != 8 || g.ProtocolType != "consumer" || groups.Offset("ahead", missing) != 0 {
 		t.Errorf("the group is %+v, at %d in a missing topic", g, groups.Offset("ahead", missing))
 	}
-	if again := groups.Limit(cuts, 7); len(again) > 0 {
+	if again := groups.Limit(cuts.Of, 7); len(again) > 0 {
 		t.Errorf("the next leader has %d changes", len(again))
 	}
 }
