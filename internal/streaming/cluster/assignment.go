@@ -28,6 +28,8 @@ type TopicAssignment struct {
 	ID         TopicID // zero if the topic is from before topic ids (protocol 2.8)
 	Partitions map[int32]Assignment
 	FirstEpoch LeaderEpoch // of new partitions, at least; see RestoredTopic
+	// HistoryFrom is set for a standby's copy. Remote segments with lower epochs are of an earlier copy with the same id.
+	HistoryFrom LeaderEpoch
 }
 
 // NewTopic is a topic to be created.

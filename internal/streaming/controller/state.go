@@ -31,12 +31,13 @@ func (p *partition) has(id cluster.BrokerID) bool {
 
 // topic is a topic that exists. deletion is nil unless the topic is being deleted.
 type topic struct {
-	name       string
-	id         cluster.TopicID
-	partitions []*partition // ordered by number
-	deletion   *deletion
-	firstEpoch cluster.LeaderEpoch // see cluster.RestoredTopic
-	minISR     int                 // its own min.insync.replicas, as last read; 0: none
+	name        string
+	id          cluster.TopicID
+	partitions  []*partition // ordered by number
+	deletion    *deletion
+	firstEpoch  cluster.LeaderEpoch // see cluster.RestoredTopic
+	historyFrom cluster.LeaderEpoch // see cluster.TopicAssignment
+	minISR      int                 // its own min.insync.replicas, as last read; 0: none
 }
 
 func (t *topic) partition(number int32) *partition {
@@ -54,7 +55,7 @@ func (t *topic) add(p *partition) {
 }
 
 func (t *topic) assignmentDocument() registry.TopicAssignment {
-	doc := registry.TopicAssignment{ID: t.id, FirstEpoch: t.firstEpoch, Partitions: make(map[int32]registry.Assignment, len(t.partitions))}
+	doc := registry.TopicAssignment{ID: t.id, FirstEpoch: t.firstEpoch, HistoryFrom: t.historyFrom, Partitions: make(map[int32]registry.Assignment, len(t.partitions))}
 	for _, p := range t.partitions {
 		doc.Partitions[p.tp.Partition] = p.assignment
 	}
@@ -149,7 +150,7 @@ func (m *model) removeBroker(id cluster.BrokerID) {
 }
 
 func (m *model) addTopic(name string, document registry.TopicAssignment) *topic {
-	t := &topic{name: name, id: document.ID, firstEpoch: document.FirstEpoch}
+	t := &topic{name: name, id: document.ID, firstEpoch: document.FirstEpoch, historyFrom: document.HistoryFrom}
 	for number, assignment := range document.Partitions {
 		t.partitions = append(t.partitions, &partition{
 			tp: cluster.TopicPartition{Topic: name, Partition: number}, topic: t, assignment: assignment,

@@ -279,12 +279,13 @@ type topicDocument struct {
 	Adding     replicaMap `json:"adding_replicas"`
 	Version    int32      `json:"version"`
 
-	FirstEpoch cluster.LeaderEpoch `json:"first_leader_epoch,omitempty"` // ours
+	FirstEpoch  cluster.LeaderEpoch `json:"first_leader_epoch,omitempty"` // ours
+	HistoryFrom cluster.LeaderEpoch `json:"history_from_epoch,omitempty"` // ours
 }
 
 // EncodeTopic returns a topic's document, in version 3.
 func EncodeTopic(topic *TopicAssignment) []byte {
-	doc := topicDocument{Removing: replicaMap{}, Partitions: replicaMap{}, Adding: replicaMap{}, Version: 3, FirstEpoch: topic.FirstEpoch}
+	doc := topicDocument{Removing: replicaMap{}, Partitions: replicaMap{}, Adding: replicaMap{}, Version: 3, FirstEpoch: topic.FirstEpoch, HistoryFrom: topic.HistoryFrom}
 	if !topic.ID.IsZero() {
 		doc.TopicID = topic.ID.String()
 	}
@@ -307,7 +308,7 @@ func DecodeTopic(topic string, data []byte) (TopicAssignment, error) {
 	if err := json.Unmarshal(data, &doc); err != nil {
 		return TopicAssignment{}, malformed(TopicPath(topic), data, err)
 	}
-	out := TopicAssignment{Partitions: make(map[int32]Assignment, len(doc.Partitions)), FirstEpoch: doc.FirstEpoch}
+	out := TopicAssignment{Partitions: make(map[int32]Assignment, len(doc.Partitions)), FirstEpoch: doc.FirstEpoch, HistoryFrom: doc.HistoryFrom}
 	if doc.TopicID != "" {
 		id, err := cluster.ParseTopicID(doc.TopicID)
 		if err != nil {

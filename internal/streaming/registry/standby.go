@@ -105,3 +105,12 @@ func (r *Registry) createOrUpdate(ctx context.Context, path string, change func(
 		}
 	}
 }
+
+// DeletedEpochs returns the latest content of PathDeletedEpochs.
+func (r *Registry) DeletedEpochs(ctx context.Context) (DeletedEpochs, error) {
+	read := r.latest(ctx, PathDeletedEpochs)
+	if read.Err != nil && !errors.Is(read.Err, ErrNoNode) {
+		return nil, fmt.Errorf("read %s: %w", PathDeletedEpochs, read.Err)
+	}
+	return DecodeDeletedEpochs(read.Data), nil
+}

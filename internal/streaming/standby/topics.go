@@ -78,7 +78,8 @@ func (m *manager) create(ctx context.Context, state *plan.State, view *source.Vi
 		return []string{fmt.Sprintf("Topics are created when broker %d has learned that the cluster follows.", open)}
 	}
 	taken, _, err := zkmode.Store{Registry: m.Registry}.TopicNames(ctx)
-	if err != nil {
+	deleted, unread := m.Registry.DeletedEpochs(ctx) // after the names, so that it has each topic that is gone
+	if err := cmp.Or(err, unread); err != nil {
 		return []string{fmt.Sprintf("Topics cannot be created: %v.", err)}
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(taken, name) }) // being announced, or deleted
@@ -94,6 +95,7 @@ func (m *manager) create(ctx context.Context, state *plan.State, view *source.Vi
 			if topic, err := m.newTopic(ctx, state, name, view.Topics[name], settings[name], cmp.Or(notes[name], &plan.Note{}), taken); err != nil {
 				fail(name, err)
 			} else {
+				topic.Assignment.HistoryFrom = max(state.Floor, deleted.Next(name))
 				fresh, taken = append(fresh, topic), append(taken, name)
 			}
 		}

@@ -87,6 +87,9 @@ func (t *Tier) resume(ctx context.Context, p *partition) error {
 	}
 	reader := t.newInventory()
 	behind, err := t.mayEndEarly(ctx, reader, p)
+	if err == nil && behind {
+		behind, err = t.mayContinue(ctx, p)
+	}
 	if err != nil {
 		return err
 	}
@@ -138,6 +141,19 @@ func (t *Tier) mayEndEarly(ctx context.Context, reader *inventory.Reader, p *par
 		return behind || empty, err
 	}
 	return empty, nil
+}
+
+// mayContinue is false if all copies are of a history that a standby has given up, to copy the topic again.
+func (t *Tier) mayContinue(ctx context.Context, p *partition) (bool, error) {
+	var head *catalog.Segment
+	err := t.feed.View(p.id, func(copies *catalog.Copies) { head, _ = copies.Head() })
+	if err != nil || head == nil {
+		return true, err
+	}
+	ctx, cancel := t.Runner.WithTimeout(ctx, ensembleTimeout)
+	defer cancel()
+	topics, err := t.Ensemble.TopicAssignments(ctx, []string{p.id.Topic}, false)
+	return max(head.LastEpoch(), 0) >= topics[p.id.Topic].HistoryFrom, err
 }
 
 // continuation returns where a log is to start, and what it needs of its last copy. Without one, that is zero.

@@ -29,6 +29,7 @@ type stage struct {
 	*understudy.Cluster
 	t      *testing.T
 	client *admin.Client
+	data   string
 }
 
 func newStage(t *testing.T, brokers int) *stage {
@@ -39,14 +40,15 @@ func newStage(t *testing.T, brokers int) *stage {
 func newStageWith(t *testing.T, brokers int, properties map[string]string) *stage {
 	t.Helper()
 	properties["offsets.topic.num.partitions"], properties["group.initial.rebalance.delay.ms"] = cmp.Or(properties["offsets.topic.num.partitions"], "1"), "0"
-	servers, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: brokers, Faults: true, Properties: properties})
+	data := t.TempDir()
+	servers, err := understudy.Start(t.Context(), understudy.Config{Data: data, Brokers: brokers, Faults: true, Properties: properties})
 	must.NoError(t, err)
 	t.Cleanup(func() {
 		if err := servers.Stop(context.Background()); err != nil {
 			t.Error(err)
 		}
 	})
-	s := &stage{Cluster: servers, t: t}
+	s := &stage{Cluster: servers, t: t, data: data}
 	t.Setenv(clusterVariable, servers.Kafka()[0])
 	s.client = s.connect(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
 	return s

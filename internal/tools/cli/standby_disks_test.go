@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"understudy"
+)
+
+// restartWithout removes files from the log directory of broker 1.
+func (s site) restartWithout(pattern string) {
+	s.t.Helper()
+	s.must(s.KillBroker(1))
+	files, err := filepath.Glob(filepath.Join(s.data, "broker-1", "log", pattern))
+	if len(files) == 0 {
+		s.t.Fatalf("no file matches %s: %v", pattern, err)
+	}
+	for _, file := range files {
+		s.must(os.RemoveAll(file))
+	}
+	s.must(s.StartBroker(s.t.Context(), 1))
+}
+
+func TestRecordsThatARecopyGivesUpDoNotReturn(t *testing.T) {
+	first, second := site{newStageOn(t, t.TempDir(), 1, nil)}, newSite(t, 1)
+	first.topic("t", 0, []int32{1})
+	second.follow(first, "")
+	second.expect("standby failover --yes", " ok$")
+	first.write(first.application(), "t", "given", "up")
+	first.expect("config set topic/t remote.storage.enable=true local.retention.ms=1", "ok$")
+	first.await("topic show t", " 0 2 2 2 0 B ")
+
+	first.expect("standby follow --force "+second.address(), " ok$")
+	first.await("standby recopy --yes", "Copying again: t")
+	first.await("topic show t", " 0 0 0 0 0 B ")
+	first.await("standby switch", " ok$")
+	first.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 1})
+	first.await("topic show t", " 0 0 0 0 0 B ")
+	first.restartWithout("t-0")
+	first.write(first.application(), "t", "new")
+	first.await("topic show t", " 0 1 1 1 0 B ")
+	first.restartWithout("t-0") // the copies of the new history count
+	first.expectCommitted("t", "0=new")
+}
