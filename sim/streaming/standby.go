@@ -163,6 +163,14 @@ func newSites(r *engine.Run) *sites {
 // clockError bounds how wrong a broker's clock is. The time that a failover announces can be no better.
 const clockError = 20 * time.Millisecond
 
+// skew is added to all clocks of a site. In some runs, the source's timestamps lie in the standby's future.
+func (s *sites) skew(w *world) time.Duration {
+	if w == s.standby && s.Seed%5 == 0 {
+		return -time.Minute
+	}
+	return 0
+}
+
 func (s *sites) clock() time.Time { return time.Unix(1_700_000_000, 0).Add(s.Now()) }
 
 func (s *sites) pump() {
@@ -186,7 +194,7 @@ func (s *sites) live() {
 	for _, w := range []*world{s.source, s.standby} {
 		for id := range w.config.brokers {
 			b := newBroker(w, cluster.BrokerID(id+1))
-			b.clockOffset, b.clockRate = s.Between(-clockError, clockError), 1
+			b.clockOffset, b.clockRate = s.skew(w)+s.Between(-clockError, clockError), 1
 			w.brokers = append(w.brokers, b)
 			s.After(s.Between(0, 300*time.Millisecond), b.start)
 		}
@@ -220,6 +228,9 @@ func (s *sites) live() {
 	s.standby.heal()
 	if s.failsOver && s.state.Role.IsStandby() && s.Seed%4 > 0 { // the source is lost; otherwise it is a rehearsal
 		s.separate(time.Hour)
+		if s.Seed%4 == 1 {
+			s.loseCopy(tpOf(0))
+		}
 	}
 	s.finish()
 }
@@ -284,11 +295,24 @@ func (s *sites) loseTail(tp cluster.TopicPartition, rng *rand.Rand) {
 	s.histories[tp] = append(s.histories[tp], &history{
 		id: old.id, records: slices.Clone(old.records[:end]), trimmed: old.trimmed, acked: min(old.acked, end), copied: min(old.copied, end),
 	})
-	power := s.ofSource.durable && rng.IntN(2) == 0
-	for _, b := range s.source.brokers {
+	s.source.restartTruncated(tp, end, s.ofSource.durable && rng.IntN(2) == 0)
+}
+
+// loseCopy empties all replicas of a partition on the standby, before a failover begins.
+func (s *sites) loseCopy(tp cluster.TopicPartition) {
+	s.Advance(s.Now()+time.Second, nil) // for the orders of a command that was killed
+	if h := s.current(tp); h != nil && s.stop == nil && s.state.Role == plan.Following {
+		s.Trace("lost-copy", "%v from %d on", tp, h.trimmed)
+		s.Counts["copies lost"]++
+		s.standby.restartTruncated(tp, h.trimmed, false)
+	}
+}
+
+func (w *world) restartTruncated(tp cluster.TopicPartition, end int, power bool) {
+	for _, b := range w.brokers {
 		b.kill(power)
 	}
-	for _, b := range s.source.brokers {
+	for _, b := range w.brokers {
 		b.onStart = func() {
 			if log := b.logs.Get(tp); log != nil {
 				if err := log.TruncateTo(cluster.Offset(end)); err != nil {

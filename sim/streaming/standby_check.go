@@ -414,7 +414,7 @@ func (s *sites) checkStatus(status *plan.Status) {
 
 // endBefore returns where a partition of the source had ended before a time, or 0 if that record may be deleted.
 func (s *sites) endBefore(tp cluster.TopicPartition, timeMs int64) (end int) {
-	h, before := s.current(tp), s.Now()+time.UnixMilli(timeMs).Sub(s.clock())-clockError
+	h, before := s.current(tp), s.Now()+time.UnixMilli(timeMs).Sub(s.clock())-s.skew(s.standby)-clockError
 	for _, e := range h.ends {
 		if e.at < before {
 			end = e.end

@@ -138,7 +138,9 @@ func TestOldStandbyOpens(t *testing.T) {
 				}
 			}
 		}
-		if got := order(plan.ShowStatus); got.State.Role != role || role == plan.Following && got.Status.Topics[0].CompleteMs == 0 {
+		got := order(plan.ShowStatus)
+		hasTime := role == plan.Following && got.Status.AtMs > got.State.SinceMs // a time in this clock's future does not count
+		if got.State.Role != role || (hasTime && got.Status.Topics[0].CompleteMs == 0) {
 			t.Errorf("%s: %+v, %+v", folder, got.State, got.Status)
 		}
 		order(plan.Failover)

@@ -33,7 +33,7 @@ type manager struct {
 	mu       sync.Mutex
 	listed   *source.View // the last one that has hidden no topic; each of its topics has a note
 	notes    map[string]*plan.Note
-	complete map[string]int64 // the latest plan.TopicStatus.CompleteMs
+	complete map[string]plan.Proof // of the last status
 	problems [areas][]string
 	last     *plan.Status
 }
@@ -55,7 +55,7 @@ const (
 )
 
 func newManager(t *term) *manager {
-	return &manager{term: t, wake: queue.NewSignal(), mirroring: newTurn(), complete: map[string]int64{}}
+	return &manager{term: t, wake: queue.NewSignal(), mirroring: newTurn(), complete: map[string]plan.Proof{}}
 }
 
 func (m *manager) run(ctx context.Context) {
@@ -188,23 +188,23 @@ func (m *manager) changeNotes(ctx context.Context, topics []string, change func(
 	return errs
 }
 
-// storeProgress keeps the times in the notes recent enough for a new leader or controller.
+// storeProgress keeps the proofs in the notes recent enough for a new leader or controller, and replaces those that no longer hold.
 func (m *manager) storeProgress(ctx context.Context, status *plan.Status) {
 	notes, _ := m.knownNotes(ctx)
 	var topics []string
-	var times []int64
+	var proofs []plan.Proof
 	for _, t := range status.Topics {
 		period, compacted := m.noteEvery[t.Name]
 		if !compacted {
 			period = notePeriod
 		}
-		if note := notes[t.Name]; note != nil && t.CompleteMs-note.CompleteMs > period.Milliseconds() {
-			topics, times = append(topics, t.Name), append(times, t.CompleteMs)
+		if note := notes[t.Name]; note != nil && (t.Refuted || t.CompleteMs-note.CompleteMs > period.Milliseconds()) {
+			topics, proofs = append(topics, t.Name), append(proofs, t.Proof())
 		}
 	}
 	m.changeNotes(ctx, topics, func(i int, note *plan.Note) *plan.Note {
 		if note != nil {
-			note.CompleteMs, note.Young = max(note.CompleteMs, times[i]), false
+			note.Proof, note.Young = proofs[i], false
 		}
 		return note
 	})
@@ -285,9 +285,15 @@ func (m *manager) survey(ctx context.Context, state *stored, theirs map[string]i
 
 // status does not wait for the source.
 func (m *manager) status(ctx context.Context) (*plan.Status, error) {
+	status, _, err := m.summarise(ctx)
+	return status, err
+}
+
+// summarise returns a status, and the reports that it is made of.
+func (m *manager) summarise(ctx context.Context) (*plan.Status, *plan.Survey, error) {
 	notes, err := m.knownNotes(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	var listed *source.View
 	var listedMs int64
@@ -308,19 +314,19 @@ func (m *manager) status(ctx context.Context) (*plan.Status, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	status := plan.Summarise(survey, func(topic string) plan.Known {
-		known := plan.Known{CompleteMs: m.complete[topic], Gone: listed != nil && listed.Topics[topic] == nil && latest.Topics[topic] == nil}
+		known := plan.Known{Gone: listed != nil && listed.Topics[topic] == nil && latest.Topics[topic] == nil}
 		here := image.Topic(topic) != nil
-		if !here { // it may have been deleted for a new copy
-			known.CompleteMs = 0
+		if here { // otherwise it may have been deleted for a new copy
+			known.Proofs = append(known.Proofs, m.complete[topic])
 		}
 		if note := notes[topic]; note != nil && (here || note.Young) {
-			known.CompleteMs = max(known.CompleteMs, note.CompleteMs)
+			known.Proofs = append(known.Proofs, note.Proof)
 		}
 		return known
 	}, atMs, listedMs)
 	clear(m.complete)
 	for _, t := range status.Topics {
-		m.complete[t.Name] = t.CompleteMs
+		m.complete[t.Name] = t.Proof()
 	}
 	if failure := m.failure.Load(); failure != nil {
 		status.Problems = append(status.Problems, fmt.Sprintf("The source does not answer: %v.", *failure))
@@ -329,7 +335,7 @@ func (m *manager) status(ctx context.Context) (*plan.Status, error) {
 		status.Problems = append(status.Problems, slices.Concat(m.problems[:]...)...)
 	}
 	m.last = status
-	return status, nil
+	return status, survey, nil
 }
 
 // Metrics returns none in a cluster that has never had another role. Only the controller's broker knows the lag.

@@ -231,24 +231,37 @@ func (m *manager) cancel(ctx context.Context, number int64) error {
 	return nil
 }
 
+// lastStatus is the status for a failover. It waits for the leaders of all our partitions, because a log may have lost records.
+func (m *manager) lastStatus(ctx context.Context) (*plan.Status, *plan.Survey, error) {
+	status, survey, err := m.summarise(ctx)
+	if err != nil {
+		return nil, nil, waiting(err.Error())
+	}
+	image := m.Metadata.Image()
+	survey.Partitions = slices.DeleteFunc(survey.Partitions, func(p plan.Surveyed) bool {
+		_, ours := image.Partition(p.TP)
+		return !ours
+	})
+	if why := survey.Leaderless(); why != "" {
+		return nil, nil, waiting(why)
+	}
+	return status, survey, nil
+}
+
 func (m *manager) showLoss(ctx context.Context, state *stored) (*plan.Status, *plan.Loss, error) {
-	status, err := m.status(ctx)
+	status, _, err := m.lastStatus(ctx)
 	if err != nil || state.Role == plan.Sealing {
 		return status, state.Loss, err
-	}
-	if why := m.survey(ctx, state, nil).Leaderless(); why != "" {
-		return nil, nil, waiting(why)
 	}
 	loss := *cmp.Or(state.Loss, &plan.Loss{CompleteMs: status.CompleteMs})
 	return status, &loss, m.listTorn(ctx, &loss)
 }
 
 func (m *manager) stepFailover(ctx context.Context, state *stored) error {
-	survey := m.survey(ctx, state, nil)
 	if state.Loss == nil {
-		status, err := m.status(ctx)
+		status, survey, err := m.lastStatus(ctx)
 		if err != nil {
-			return waiting(err.Error())
+			return err
 		}
 		loss := plan.Loss{CompleteMs: status.CompleteMs}
 		for _, t := range status.Topics {
@@ -260,6 +273,7 @@ func (m *manager) stepFailover(ctx context.Context, state *stored) error {
 		}
 		return m.store(ctx, state, survey, next, "")
 	}
+	survey := m.survey(ctx, state, nil)
 	next, why := state.StepFailover(survey)
 	if next.Role == plan.Active {
 		if err := m.checkSurveyed(ctx, survey); err != nil {

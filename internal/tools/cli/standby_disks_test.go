@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"understudy"
+	"understudy/internal/checks/longtest"
 )
 
 // restartWithout removes files from the log directory of broker 1.
@@ -42,4 +43,17 @@ func TestRecordsThatARecopyGivesUpDoNotReturn(t *testing.T) {
 	first.await("topic show t", " 0 1 1 1 0 B ")
 	first.restartWithout("t-0") // the copies of the new history count
 	first.expectCommitted("t", "0=new")
+}
+
+func TestAFailoverNamesNoTimeForACopyThatIsLost(t *testing.T) {
+	longtest.Slow(t)
+	source, standby := newSite(t, 1), newSite(t, 1)
+	source.topic("orders", 3, []int32{1})
+	standby.follow(source, "")
+	standby.await("znode get /understudy/standby/topics/orders", `"ends":\[3\]`)
+	source.must(source.KillBroker(1))
+	standby.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 1})
+	standby.expect("standby failover", "All records from before .* nothing was changed")
+	standby.restartWithout("orders-0")
+	standby.expect("standby failover --yes", "has taken over.* records of any age may be missing.* orders 0 0 .*ok$")
 }

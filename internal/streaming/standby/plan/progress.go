@@ -12,13 +12,31 @@ import (
 //	the claim assumes that             the proof                                   the simulator breaks it with
 //	the logs ended no later            their ends, asked for at that time          throttle, elections
 //	those offsets are these records    a later fetch of a copy that has joined     lost-tail, topic
-//	we keep them                       our high watermark; no retention of ours    the standby's faults
+//	we still have them                 our logs reach the ends of a Proof          loseCopy, our faults
+//	the time is by our clock           only durations come from other clocks       skew
 //	there were no other partitions     a list of topics, asked for at that time    topic, apart
 //	the list hid none                  the login's rights, before and after it     hide
 //	a new controller knows that list   a note for each topic in it                 undescribed
 //
-// Three assumptions have no proof, and docs/guarantees.md names them: the source's broker that answers has not been replaced
-// (the fault stray), the standby's clocks are right, and its own cluster loses no committed record.
+// docs/guarantees.md names what has no proof: the source's broker that answers has not been replaced (the fault stray), the
+// standby's clocks agree, and its disks damage no record before a log's end.
+
+// Proof says that a topic had all records from before a time, when its logs had certain ends. The zero value proves nothing.
+type Proof struct {
+	CompleteMs int64            `json:"complete_ms"`
+	Ends       []cluster.Offset `json:"ends,omitempty"` // by partition
+}
+
+// holds is false if a log has become shorter, as with a lost disk, or if the time is from a clock that was ahead.
+func (p Proof) holds(partitions []Surveyed, nowMs int64) bool {
+	const skewMs = 5000 // between two controllers
+	for i, one := range partitions {
+		if one.Report != nil && i < len(p.Ends) && one.Report.End < p.Ends[i] {
+			return false
+		}
+	}
+	return p.CompleteMs <= nowMs+skewMs
+}
 
 // progress turns one partition's offsets into time.
 type progress struct {

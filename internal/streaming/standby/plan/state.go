@@ -123,11 +123,10 @@ type Note struct {
 	SinceMs  int64           `json:"since_ms"`  // State.SinceMs; with another one, the note is void
 	SourceID cluster.TopicID `json:"source_id"` // zero: the source has no topic ids
 	BeganMs  int64           `json:"began_ms"`  // of its first copy
-	// CompleteMs is a time at which all partitions had all records; 0: never. It may be older than the latest such time.
-	CompleteMs int64           `json:"complete_ms"`
-	Young      bool            `json:"young,omitempty"` // the source had no such topic at CompleteMs
-	Stops      map[int32]Stop  `json:"stops,omitempty"`
-	Skipped    map[int32]int64 `json:"skipped,omitempty"` // offsets that the source deleted before they were copied
+	Proof                    // it may be older than the latest one
+	Young    bool            `json:"young,omitempty"` // the source had no such topic at CompleteMs
+	Stops    map[int32]Stop  `json:"stops,omitempty"`
+	Skipped  map[int32]int64 `json:"skipped,omitempty"` // offsets that the source deleted before they were copied
 	// Local and Replicas are the standby's own choices, which a new copy keeps.
 	Local    map[string]string `json:"local,omitempty"`
 	Replicas int               `json:"replicas,omitempty"`

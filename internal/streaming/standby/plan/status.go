@@ -31,12 +31,18 @@ type TopicStatus struct {
 	Uncompared int      `json:"uncompared"`          // partitions that have continued without a common batch
 	Skipped    int64    `json:"skipped"`             // offsets that the source deleted before they were copied
 	Throttled  bool     `json:"throttled,omitempty"` // it is behind, and a quota of the source slows the copy
+
+	Refuted bool             `json:"-"` // an earlier Proof no longer holds
+	ends    []cluster.Offset // see Proof
 }
+
+// Proof returns that of CompleteMs.
+func (t *TopicStatus) Proof() Proof { return Proof{t.CompleteMs, t.ends} }
 
 // Known is what the controller's broker knows of a topic, apart from the leaders' reports.
 type Known struct {
-	CompleteMs int64
-	Gone       bool
+	Proofs []Proof
+	Gone   bool
 }
 
 // Summarise makes a status of reports that were asked for at a time. The source has last listed all its topics at listedMs, or
@@ -54,7 +60,14 @@ func Summarise(survey *Survey, known func(topic string) Known, atMs, listedMs in
 		for _, p := range rest[:count] {
 			topic.add(p, atMs)
 		}
-		if topic.CompleteMs = max(topic.CompleteMs, before.CompleteMs); !topic.Gone {
+		for _, earlier := range before.Proofs {
+			if !earlier.holds(rest[:count], atMs) {
+				topic.Refuted = true
+			} else if earlier.CompleteMs >= topic.CompleteMs {
+				topic.CompleteMs, topic.ends = earlier.CompleteMs, earlier.Ends
+			}
+		}
+		if !topic.Gone {
 			status.CompleteMs = min(status.CompleteMs, topic.CompleteMs)
 		}
 		status.Topics, rest = append(status.Topics, topic), rest[count:]
@@ -70,6 +83,7 @@ func (t *TopicStatus) add(surveyed Surveyed, atMs int64) {
 	if p == nil {
 		p = &Partition{SourceEnd: cluster.NoOffset, LagMs: -1, Failure: "it has no leader on the standby"}
 	}
+	t.ends = append(t.ends, p.Committed)
 	if t.CompleteMs = min(t.CompleteMs, atMs-p.LagMs); p.LagMs < 0 {
 		t.CompleteMs = 0
 	}

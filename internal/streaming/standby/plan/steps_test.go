@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"encoding/json"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -121,9 +122,23 @@ func TestSeal(t *testing.T) {
 
 func TestNothingIsCompleteAfterTheLastListOfTopics(t *testing.T) {
 	for listedMs, want := range map[int64]int64{950: 900, 800: 800, 0: 300} {
-		known := func(string) Known { return Known{CompleteMs: 300} }
+		known := func(string) Known { return Known{Proofs: []Proof{{CompleteMs: 300}}} }
 		if got := Summarise(surveyOf(func(p *Partition) { p.LagMs = 100 }), known, 1000, listedMs).CompleteMs; got != want {
 			t.Errorf("listed at %d: complete at %d, want %d", listedMs, got, want)
+		}
+	}
+}
+
+func TestAnEarlierProofCountsOnlyWhileItHolds(t *testing.T) {
+	var note Note
+	must.NoError(t, json.Unmarshal([]byte(`{"complete_ms":300,"ends":[5]}`), &note))
+	known := func(string) Known {
+		return Known{Proofs: []Proof{{CompleteMs: 3_600_000}, {600, []cluster.Offset{9}}, note.Proof}}
+	}
+	for end, want := range map[cluster.Offset]int64{9: 600, 8: 300, 4: 0} {
+		survey := &Survey{Partitions: []Surveyed{{tp0, &Partition{End: end, LagMs: -1}}}}
+		if got := Summarise(survey, known, 1000, 0).CompleteMs; got != want {
+			t.Errorf("with the end %d: complete at %d, want %d", end, got, want)
 		}
 	}
 }
