@@ -36,7 +36,7 @@ func probes(names []string, bindings []acl.Binding) []string {
 	return slices.Compact(names)
 }
 
-const grant = "kafka-acls --bootstrap-server SOURCE --add --allow-principal User:LOGIN --operation "
+const grant = "understudy tool kafka-acls --bootstrap-server SOURCE --add --allow-principal User:LOGIN --operation "
 
 // needs returns the commands for exactly the resources that the source has refused. Those are closed to others already. With
 // allow.everyone.if.no.acl.found, an ACL for any further resource would lock its applications out.

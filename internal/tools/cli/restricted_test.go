@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -55,14 +56,17 @@ error: topic hidden: Not authorized to access topics: [Topic authorization faile
 `
 
 // startSecured starts brokers with access control lists. as returns the client properties of a user.
-func startSecured(t *testing.T, brokers int) (cluster *understudy.Cluster, as func(user string) string) {
+func startSecured(t *testing.T, brokers int, settings ...string) (cluster *understudy.Cluster, as func(user string) string) {
 	t.Helper()
-	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: brokers, Properties: map[string]string{
+	properties, err := parsePairs(settings, false)
+	must.NoError(t, err)
+	maps.Copy(properties, map[string]string{
 		"listeners": "SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol": "SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms": "PLAIN", "sasl.mechanism.inter.broker.protocol": "PLAIN",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required username="broker" password="x" user_broker="x" user_alice="x";`,
 		"authorizer.class.name":                               "kafka.security.authorizer.AclAuthorizer", "super.users": "User:broker",
-	}})
+	})
+	cluster, err = understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: brokers, Properties: properties})
 	must.NoError(t, err)
 	t.Cleanup(func() { _ = cluster.Stop(context.Background()) })
 	return cluster, func(user string) string {

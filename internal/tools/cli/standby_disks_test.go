@@ -3,7 +3,10 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
 	"understudy/internal/checks/longtest"
@@ -56,4 +59,32 @@ func TestAFailoverNamesNoTimeForACopyThatIsLost(t *testing.T) {
 	standby.expect("standby failover", "All records from before .* nothing was changed")
 	standby.restartWithout("orders-0")
 	standby.expect("standby failover --yes", "has taken over.* records of any age may be missing.* orders 0 0 .*ok$")
+}
+
+func TestAMissingSegmentIsNoticedAfterAFailover(t *testing.T) {
+	longtest.Slow(t)
+	source, standby := newSite(t, 1, "log.segment.bytes=1048576"), newSite(t, 1)
+	source.topic("orders", 0, []int32{1})
+	standby.follow(source, "")
+	writer := source.application(kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for range 3 { // each fills a segment
+		source.write(writer, "orders", strings.Repeat("x", 600_000))
+		standby.awaitRecordsOf(source)
+	}
+	standby.expect("standby failover --yes", " ok$")
+	standby.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 1})
+	standby.restartWithout("orders-0/*01.*")
+	standby.await("doctor", "(?i)damage.* orders-0")
+}
+
+func TestTieredRecordsContinueAcrossAFailover(t *testing.T) {
+	standby, source := site{newStageOn(t, t.TempDir(), 1, nil)}, newSite(t, 1)
+	source.topic("t", 2, []int32{1})
+	standby.follow(source, "")
+	standby.expect("config set topic/t remote.storage.enable=true local.retention.ms=1", "ok$")
+	standby.await("topic show t", " 0 2 2 2 0 B ")
+	standby.expect("standby failover --yes", " ok$")
+	standby.write(standby.application(), "t", "new")
+	standby.await("topic show t", " 0 3 3 3 0 B ")
+	standby.expectCommitted("t", "0=0", "1=1", "2=new")
 }

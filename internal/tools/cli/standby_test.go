@@ -402,6 +402,26 @@ func TestStandbyNamesItsRightsAndFollowsACLs(t *testing.T) {
 	standby.expect("znode get /kafka-acl/Topic/orders", `"acls":\[\{"principal":"User:local"[^}]*\}\]`)
 }
 
+func TestTheAdviceForAnOpenSourceNamesOnlyClosedTopics(t *testing.T) {
+	longtest.Slow(t)
+	standby := newSite(t, 1)
+	servers, as := startSecured(t, 1, "allow.everyone.if.no.acl.found=true")
+	source := &stage{Cluster: servers, t: t}
+	source.client = source.connectBy(as("broker"))
+	t.Setenv(clusterVariable, as("broker"))
+	source.topic("orders", 1, []int32{1})
+	source.topic("payroll", 1, []int32{1})
+	source.expect("kafka-acls --add --allow-principal User:personnel --topic payroll --command-config "+as("broker"), "ok$")
+	check := "standby check " + as("alice")
+	for _, operation := range []string{"Read", "DescribeConfigs"} {
+		grant := "--operation " + operation + " --topic "
+		standby.await(check, "^[^*]* "+grant+"'payroll' [^-]")
+		source.expect("kafka-acls --add --allow-principal User:alice "+grant+"payroll --command-config "+as("broker"), "ok$")
+	}
+	standby.await(check, "this cluster can follow")
+	source.expect("produce orders -c "+as("alice"), "ok$")
+}
+
 func TestSwitchNeedsForceForALesserStandby(t *testing.T) {
 	longtest.Slow(t)
 	source, standby := newSite(t, 2, "offsets.retention.minutes=525600", "transaction.max.timeout.ms=3600000"), newSite(t, 1)
