@@ -65,7 +65,9 @@ func (s *stage) account() map[string]counts {
 	stored := map[string]counts{"plain": s.read("plain"), "atomic": s.read("atomic"), "held": s.read("held")}
 	s.checkProducers(stored)
 	s.checkConsumers(stored)
-	if !s.failover && !s.quick {
+	if s.failover {
+		s.awaitNewCounts()
+	} else if !s.quick {
 		stored["counts"] = s.checkCounts(stored["plain"])
 	}
 	a.stop()
@@ -82,8 +84,12 @@ func (s *stage) checkProducers(stored map[string]counts) {
 				records, places := stored[topic].copies(e.value())
 				// The source has told of it, or its answer was lost with the source.
 				mayLack := s.failover && (strings.HasSuffix(e.value(), ".cut") || e.phase == cut) && (e.phase == cut || e.kind == "failed")
-				if s.failover && e.phase < cut && i+1 < len(ends) { // its markers are written by the next one's end
-					mayLack = ends[i+1].atMs >= loss.CompleteMs
+				if s.failover && e.phase < cut {
+					mayLack = e.atMs >= loss.CompleteMs
+					// A commit is acknowledged before its markers are written. They are there when the next transaction ends.
+					if role == "transactional" && i+1 < len(ends) && strings.Contains(s.torn, name) {
+						mayLack = ends[i+1].atMs >= loss.CompleteMs
+					}
 				}
 				switch {
 				case records > places || places > whole:
@@ -136,10 +142,11 @@ func (s *stage) checkConsumers(stored map[string]counts) {
 	s.clients.each(func(name string, events []event) {
 		var wrong []string
 		// Without leader epochs, a position beyond the cut is out of range, and these reset to the start.
-		resets := slices.Contains([]string{"sarama-running", "kafka-go-running", "java" + oldJava + "-running"}, name)
+		resets := s.failover && slices.Contains([]string{"sarama-running", "kafka-go-running", "java" + oldJava + "-running"}, name)
+		repeats := s.failover || strings.HasPrefix(name, "sarama") // it commits only once a second
 		for value, count := range tally(events) {
 			first := strings.Contains(value, ".0/") && !resets
-			if count > 1 && (!s.failover || first) || all[value] == 0 && (!s.failover || !produced.MatchString(value)) {
+			if (count > 1 && (!repeats || first)) || (all[value] == 0 && (!s.failover || !produced.MatchString(value))) {
 				wrong = append(wrong, fmt.Sprintf("%q %d times", value, count))
 			}
 		}
@@ -148,6 +155,17 @@ func (s *stage) checkConsumers(stored map[string]counts) {
 		}
 	}, "running", "restarted")
 	s.t.Logf("the consumers have %d records", len(all))
+}
+
+// awaitNewCounts expects that Kafka Streams commits again. Its counts need not be exact after a failover.
+func (s *stage) awaitNewCounts() {
+	s.clients.until("a commit of the last count", func(_ string, events []event) string {
+		counted := ofKind(events, "counted")
+		if records, _ := s.read("counts").copies(counted[len(counted)-1].value()); records == 0 {
+			return "lacks it"
+		}
+		return ""
+	}, "streams")
 }
 
 // checkCounts expects each number once, up to how many records each producer has.

@@ -34,7 +34,7 @@ func TestApplications(t *testing.T) {
 			s := setUp(t, scenario{source: ours, brokers: 3})
 			harness.CreateTopics(t, s.admin(s.Source), 1, 3, nil, "schemas", "events", "lines")
 			s.command("follow", strings.Join(s.Link.Addrs(), ","))
-			schemas, batches := s.debezium(), s.spark()
+			schemas, batches := s.java("Schemas", "schemas"), s.spark()
 			s.writeEvents(20)
 			s.expectCount("Debezium", schemas(), 0)
 			s.expectCount("Spark", batches(), 20)
@@ -91,11 +91,12 @@ func (s *stage) run(program string, args ...string) string {
 	return harness.Output(s.t, command)
 }
 
-func (s *stage) debezium() func() string {
+// java returns a function that runs a class of testdata for a topic.
+func (s *stage) java(class, topic string) func() string {
 	jars := foreign.ClassPath(s.t, debezium)
-	classes := foreign.Classes(s.t, jars, "testdata/Schemas.java") + string(os.PathListSeparator) + jars
+	classes := foreign.Classes(s.t, jars, "testdata/"+class+".java") + string(os.PathListSeparator) + jars
 	return func() string {
-		return s.run("java", "-XX:TieredStopAtLevel=1", "-cp", classes, "Schemas", s.servers(), "schemas")
+		return s.run("java", "-XX:TieredStopAtLevel=1", "-cp", classes, class, s.servers(), topic)
 	}
 }
 
@@ -155,6 +156,7 @@ func (s *stage) connect() (passLine func(string)) {
 func (s *stage) readToEnd(want int) {
 	t := s.t
 	s.expectCount("franz-go", fmt.Sprint(s.read("events")["event/0"]), want)
+	s.expectCount("Java", s.java("ToEnd", "events")(), want)
 	s.expectCount("librdkafka", s.run(foreign.Python(t, "confluent-kafka==2.16.1"), "-B", "testdata/to_end.py", s.servers(), "events"), want)
 	consumer, err := sarama.NewConsumer(s.Clients.Addrs(), nil)
 	must.NoError(t, err)

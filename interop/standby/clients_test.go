@@ -61,8 +61,10 @@ func startClients(t *testing.T, c scenario, servers []string) *audience {
 	roles := []string{"idempotent", "transactional", "held", "running", "restarted"}
 	a.startGo("franz-go", playFranz, roles...)
 	a.startProgram("librdkafka", []string{foreign.Python(t, "confluent-kafka==2.16.1"), "-B", "testdata/clients.py"}, roles...)
-	if c.failover {
+	if c.failover || c.source == ours {
 		a.startGo("sarama", playSarama, "running", "restarted")
+	}
+	if c.failover {
 		a.startGo("kafka-go", playKafkaGo, "running", "restarted")
 	}
 	if c.quick {

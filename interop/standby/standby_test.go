@@ -290,6 +290,7 @@ func (s *stage) failOver() {
 	t, source, standby := s.t, s.admin(s.Source), s.admin(s.Standby)
 	view, err := source.Metadata(harness.Limited(t), "__consumer_offsets")
 	must.NoError(t, err)
+	completeMs := s.status().Status.CompleteMs
 	for i, link := range s.Link {
 		if int32(i+1) != view.Topics["__consumer_offsets"].Partitions[0].Leader {
 			link.Shut()
@@ -315,6 +316,9 @@ func (s *stage) failOver() {
 	s.Source.KillAll()
 	s.torn = s.command("failover", "--yes")
 	t.Log(s.torn)
+	if named := s.status().State.Loss.CompleteMs; named == 0 || named < completeMs { // an early time would excuse any loss
+		t.Errorf("the failover names the time %d, and the copy was complete at %d", named, completeMs)
+	}
 	s.clients.nextPhase()
 	must.NoError(t, s.Lead(t.Context(), s.Standby))
 }
