@@ -29,6 +29,7 @@ type standbyRun struct {
 	only       []string
 	partitions int
 	roundTrip  time.Duration
+	mirror     bool
 }
 
 func standbyCommand() *cobra.Command {
@@ -46,6 +47,7 @@ func standbyCommand() *cobra.Command {
 	cmd.Flags().DurationVar(&s.roundTrip, "round-trip", 50*time.Millisecond, "to the distant source")
 	cmd.Flags().IntVar(&s.pace, "pace", 1000, "records per second at the distant source")
 	cmd.Flags().DurationVar(&s.during, "during", 20*time.Second, "how long the lag is measured")
+	cmd.Flags().BoolVar(&s.mirror, "mirror-maker", true, "compare the cost with that of MirrorMaker 2, too")
 	s.runOptions.register(cmd)
 	cmd.PreRunE = requirePositive("volume", "repeat", "partitions", "pace", "during")
 	return cmd
@@ -115,6 +117,9 @@ func (s *standbyRun) compareCosts(ctx context.Context) error {
 		return err
 	}
 	pair{standby, follower}.print("a standby, with its coordinator", "a follower")
+	if !s.mirror {
+		return nil
+	}
 	return s.withSites(ctx, ours, 1, 0, func(sites *rig.Sites) (err error) {
 		var process *fleet.Process
 		mirror, err = s.costOfCopy(ctx, sites.Source, sites.Standby, func(*topicStream) (_ []int, err error) {
