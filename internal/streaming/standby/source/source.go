@@ -59,6 +59,9 @@ type View struct {
 	Highest cluster.LeaderEpoch
 }
 
+// hiddenEpoch is assumed of a source that shows no leader epochs. Its markers still have them, as their coordinator epochs.
+const hiddenEpoch = 1 << 20
+
 // Topic is a part of a View.
 type Topic struct {
 	ID         cluster.TopicID // zero before Kafka 2.8
@@ -225,7 +228,11 @@ func (v *View) add(t *kmsg.MetadataResponseTopic) {
 		if p.Partition >= 0 && int(p.Partition) < len(topic.Partitions) {
 			topic.Partitions[p.Partition] = Leader{cluster.BrokerID(p.Leader), cluster.LeaderEpoch(p.LeaderEpoch)}
 		}
-		if v.Highest = max(v.Highest, cluster.LeaderEpoch(p.LeaderEpoch)); topic.Replicas == 0 || len(p.Replicas) < topic.Replicas {
+		v.Highest = max(v.Highest, cluster.LeaderEpoch(p.LeaderEpoch))
+		if p.Leader >= 0 && p.LeaderEpoch < 0 {
+			v.Highest = max(v.Highest, hiddenEpoch)
+		}
+		if topic.Replicas == 0 || len(p.Replicas) < topic.Replicas {
 			topic.Replicas = len(p.Replicas) // a partition that is moving has more
 		}
 	}

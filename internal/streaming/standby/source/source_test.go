@@ -63,3 +63,13 @@ func TestABrokerThatWasReplacedIsFoundOut(t *testing.T) {
 		refresh(following, 2)
 	})
 }
+
+func TestEpochsThatAreNotShownCountAsHigh(t *testing.T) {
+	for shown, want := range map[int32]cluster.LeaderEpoch{7: 7, -1: hiddenEpoch} {
+		view := &View{Topics: map[string]*Topic{}}
+		view.add(&kmsg.MetadataResponseTopic{Topic: new("t"), Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: 1, LeaderEpoch: shown}}})
+		if view.Highest != want {
+			t.Errorf("epoch %d counts as %d", shown, view.Highest)
+		}
+	}
+}
