@@ -229,7 +229,7 @@ func (s *sites) live() {
 	if s.failsOver && s.state.Role.IsStandby() && s.Seed%4 > 0 { // the source is lost; otherwise it is a rehearsal
 		s.separate(time.Hour)
 		if s.Seed%4 == 1 {
-			s.loseCopy(tpOf(0))
+			s.loseCopy()
 		}
 	}
 	s.finish()
@@ -299,8 +299,12 @@ func (s *sites) loseTail(tp cluster.TopicPartition, rng *rand.Rand) {
 }
 
 // loseCopy empties all replicas of a partition on the standby, before a failover begins.
-func (s *sites) loseCopy(tp cluster.TopicPartition) {
+func (s *sites) loseCopy() {
 	s.Advance(s.Now()+time.Second, nil) // for the orders of a command that was killed
+	tp := tpOf(0)
+	if s.deleteRetention == 0 { // the source deletes none of these records, so all of them are missed
+		tp.Topic = transactional
+	}
 	if h := s.current(tp); h != nil && s.stop == nil && s.state.Role == plan.Following {
 		s.Trace("lost-copy", "%v from %d on", tp, h.trimmed)
 		s.Counts["copies lost"]++

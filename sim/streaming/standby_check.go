@@ -387,7 +387,8 @@ func (s *sites) checkSwitched(tp cluster.TopicPartition, h *history, copied, own
 }
 
 func (s *sites) checkFailedOver(tp cluster.TopicPartition, h *history, copied []stored, cut int) {
-	if named, known := s.cuts.Of(tp); !known || int(named) != cut {
+	hasTopics := slices.ContainsFunc(s.standby.check.parts, func(p *partitionTruth) bool { return !p.deleting })
+	if named, known := s.cuts.Of(tp); (!known && hasTopics) || int(named) != cut {
 		s.Fail("cut-wrong", "%v continues at offset %d, and the failover has named %v", tp, cut, s.cuts)
 	}
 	end := s.endBefore(tp, s.state.Loss.CompleteMs)

@@ -47,6 +47,16 @@ func (s *sites) hide(request kmsg.Request, response kmsg.Response) {
 	switch response := response.(type) {
 	case *kmsg.MetadataResponse:
 		response.Topics = slices.DeleteFunc(response.Topics, func(t kmsg.MetadataResponseTopic) bool { return s.hides(*t.Topic) })
+	case *kmsg.FetchResponse:
+		hidden := s.source.check.live[cluster.TopicPartition{Topic: s.hidden}]
+		for _, t := range response.Topics {
+			if hidden != nil && s.hides(s.hidden) && (t.Topic == s.hidden || t.TopicID == hidden.id) {
+				s.probed = s.probed || !s.state.Role.IsStandby() // the check before following asks with a fetch
+				for i := range t.Partitions {
+					t.Partitions[i].ErrorCode, t.Partitions[i].RecordBatches = denied, nil
+				}
+			}
+		}
 	case *kmsg.ListOffsetsResponse:
 		for _, t := range response.Topics {
 			if s.hides(t.Topic) {
