@@ -27,6 +27,7 @@ func (s site) restartWithout(pattern string) {
 }
 
 func TestRecordsThatARecopyGivesUpDoNotReturn(t *testing.T) {
+	longtest.Require(t)
 	first, second := site{newStageOn(t, t.TempDir(), 1, nil)}, newSite(t, 1)
 	first.topic("t", 0, []int32{1})
 	second.follow(first, "")
@@ -49,11 +50,11 @@ func TestRecordsThatARecopyGivesUpDoNotReturn(t *testing.T) {
 }
 
 func TestAFailoverNamesNoTimeForACopyThatIsLost(t *testing.T) {
-	longtest.Slow(t)
+	longtest.Require(t)
 	source, standby := newSite(t, 1), newSite(t, 1)
 	source.topic("orders", 3, []int32{1})
 	standby.follow(source, "")
-	standby.await("znode get /understudy/standby/topics/orders", `"ends":\[3\]`)
+	standby.stage.await("znode -c "+standby.address()+" get /understudy/standby/topics/orders", `"ends":\[3\]`)
 	source.must(source.KillBroker(1))
 	standby.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 1})
 	standby.expect("standby failover", "All records from before .* nothing was changed")
@@ -62,7 +63,7 @@ func TestAFailoverNamesNoTimeForACopyThatIsLost(t *testing.T) {
 }
 
 func TestAMissingSegmentIsNoticedAfterAFailover(t *testing.T) {
-	longtest.Slow(t)
+	longtest.Require(t)
 	source, standby := newSite(t, 1, "log.segment.bytes=1048576"), newSite(t, 1)
 	source.topic("orders", 0, []int32{1})
 	standby.follow(source, "")
@@ -78,6 +79,7 @@ func TestAMissingSegmentIsNoticedAfterAFailover(t *testing.T) {
 }
 
 func TestTieredRecordsContinueAcrossAFailover(t *testing.T) {
+	longtest.Require(t)
 	standby, source := site{newStageOn(t, t.TempDir(), 1, nil)}, newSite(t, 1)
 	source.topic("t", 2, []int32{1})
 	standby.follow(source, "")
