@@ -224,6 +224,8 @@ type EndOffsetPart struct {
 	// Promotion is the first epoch since the cluster was a standby, for a consumer. An earlier one may be the source's.
 	// It ends where the copy ends; otherwise the consumer would read the whole log again.
 	Promotion cluster.LeaderEpoch
+	// Following is set for a consumer of a standby. Whichever epoch it names, the copy ends where the log does.
+	Following bool
 }
 
 // EndOffsetResult answers an EndOffsetPart. Epoch and EndOffset are -1 if the leader does not know.

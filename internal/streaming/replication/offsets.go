@@ -238,7 +238,9 @@ func (m *Manager) EndOffsetForLeaderEpoch(parts []EndOffsetPart) []EndOffsetResu
 			endOf = h.log.EndOffsetInHistory
 		}
 		results[i].Epoch, results[i].EndOffset = endOf(parts[i].LeaderEpoch)
-		if asked, first := parts[i].LeaderEpoch, parts[i].Promotion; asked >= 0 && asked < first && h.log.LatestEpoch() >= first {
+		if asked, first := parts[i].LeaderEpoch, parts[i].Promotion; asked >= 0 && parts[i].Following {
+			results[i].Epoch, results[i].EndOffset = asked, h.log.EndOffset()
+		} else if asked >= 0 && asked < first && h.log.LatestEpoch() >= first {
 			results[i].Epoch = asked
 			_, results[i].EndOffset = endOf(first - 1)
 		}

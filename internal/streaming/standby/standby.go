@@ -145,6 +145,12 @@ func (s *Standby) Role() plan.Role {
 // Mirrors returns plan.State.Mirrors.
 func (s *Standby) Mirrors() bool { return s != nil && s.state.Load().Mirrors() }
 
+// TakingOver reports whether a standby has begun a switch or a failover.
+func (s *Standby) TakingOver() bool {
+	state := s.state.Load()
+	return state.Switching || state.Role != plan.Following
+}
+
 // Promotion returns plan.State.Promotion.
 func (s *Standby) Promotion() cluster.LeaderEpoch {
 	if s == nil {

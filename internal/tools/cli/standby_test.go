@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy"
 	"understudy/internal/checks/longtest"
@@ -274,6 +275,35 @@ func TestFailoverContinuesLogsAndGroupsAtTheCut(t *testing.T) {
 	standby.await("group show behind", "orders 0 2 ")
 	standby.await("group show ahead", "orders 0 3 ")
 	standby.expect("standby status", "TOPIC PARTITION CUT orders 0 3 ")
+}
+
+func TestAConsumerThatArrivesEarlyKeepsItsPosition(t *testing.T) {
+	longtest.Slow(t)
+	source, standby := newSite(t, 1), newSite(t, 1)
+	source.topic("orders", 3, []int32{1})
+	standby.follow(source, "")
+	expectEnd := func(want int64, code int16) {
+		t.Helper()
+		request := &kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{
+			{Topic: "orders", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1, LeaderEpoch: 0}}},
+		}}
+		response, err := request.RequestWith(t.Context(), standby.application().SeedBrokers()[0])
+		standby.must(err)
+		if got := response.Topics[0].Partitions[0]; got.EndOffset != want || got.ErrorCode != code {
+			t.Errorf("the source's epoch ends with %+v, want offset %d and code %d", got, want, code)
+		}
+	}
+	expectEnd(3, 0)
+	for switching := false; !switching; {
+		answer, err := admin.Order(t.Context(), standby.client, &plan.Order{Action: plan.Begin})
+		standby.must(err)
+		switching = answer.State.Switching
+	}
+	expectEnd(-1, kerr.NotLeaderForPartition.Code)
+	source.write(source.application(), "orders", "last")
+	standby.expect("standby switch", " ok$")
+	standby.write(standby.application(), "orders", "new")
+	expectEnd(4, 0)
 }
 
 func TestStandbyKeepsWhatItsSourceLoses(t *testing.T) {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/access"
@@ -21,9 +22,11 @@ func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 	body := request.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	_, inHistory := cluster.Tagged(&body.UnknownTags, cluster.EpochHistoryTag)
 	var promotion cluster.LeaderEpoch
+	var following bool
 	if request.Version < 3 || cluster.BrokerID(body.ReplicaID) == cluster.ConsumerReplica { // brokers use later versions
-		promotion = h.standby.Promotion()
+		following, promotion = h.standby.Role().IsStandby(), h.standby.Promotion()
 	}
+	takingOver := following && h.standby.TakingOver()
 	var parts []replication.EndOffsetPart
 	for i := range body.Topics {
 		for _, partition := range body.Topics[i].Partitions {
@@ -37,6 +40,7 @@ func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 				LeaderEpoch:        cluster.LeaderEpoch(partition.LeaderEpoch),
 				InHistory:          inHistory,
 				Promotion:          promotion,
+				Following:          following,
 			})
 		}
 	}
@@ -57,6 +61,8 @@ func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 			parts, results = parts[1:], results[1:]
 			if denied != nil {
 				result.Err = denied
+			} else if takingOver { // the consumer asks again, until the copy has its last records
+				result.Err = kerr.NotLeaderForPartition
 			}
 			answer := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			answer.Partition = part.TP.Partition

@@ -19,6 +19,7 @@ import (
 type Standby interface {
 	Role() plan.Role
 	Mirrors() bool
+	TakingOver() bool
 	Promotion() cluster.LeaderEpoch
 	Perform(order *plan.Order, done func(*plan.Answer))
 }
