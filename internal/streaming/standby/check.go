@@ -32,6 +32,7 @@ type review struct {
 	view         *source.View
 	theirs       *plan.State               // nil: the source is Apache's
 	limits       []map[string]plan.Setting // of the source's brokers
+	probes       []string                  // from checkRights
 	deniedGroups []string
 	// returned is plan.State.Returned. closes means that the cluster serves clients, and would no longer.
 	returned, closes bool
@@ -135,13 +136,13 @@ func (r *review) checkRoles(context.Context) {
 const shortRetention = time.Hour
 
 func (r *review) checkSettings(ctx context.Context) {
-	all, denied, err := r.source.Settings(ctx, r.view, append(r.view.Names(), anyName))
+	all, denied, err := r.source.Settings(ctx, r.view, r.probes)
 	if err != nil {
 		r.refuse("The source does not show the settings of its topics: %v.", err)
 	} else if len(denied) > 0 {
 		r.refuse("%s", needs("DescribeConfigs", "topic", denied))
 	}
-	delete(all, anyName)
+	maps.DeleteFunc(all, func(name string, _ map[string]plan.Setting) bool { return r.view.Topics[name] == nil })
 	var unknown, tiered, short, otherID []string
 	image, defaults := r.Metadata.Image(), config.Effective(r.Dynamic.Layers(), nil)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -336,9 +337,9 @@ func (s *Standby) reach(ctx context.Context, order *plan.Order, answer *plan.Ans
 	if err := cmp.Or(errs...); err != nil {
 		answer.Waiting = fmt.Sprintf("broker %d does not reach all brokers of the source: %v", s.ID, err)
 	}
-	settings := map[string]string{}
+	settings := map[string]plan.Setting{}
 	for _, entry := range config.DescribeBroker(s.Dynamic.Layers()) {
-		settings[entry.Name] = *cmp.Or(entry.Value, new(""))
+		settings[entry.Name] = plan.Setting{Value: *cmp.Or(entry.Value, new(""))}
 	}
 	answer.Limits = plan.BrokerLimits(settings)
 	answer.Uncertified = slices.DeleteFunc(order.Hosts, func(host string) bool { return !s.Lacks(host) })

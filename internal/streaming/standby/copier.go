@@ -251,12 +251,7 @@ func (r *replica) steer(state *stored, view *source.View) (order fetcher.Order, 
 	}
 	leader, found := view.Leader(r.tp)
 	switch {
-	case now.Before(r.compareAt):
-		return order, false
-	case !found:
-		if !r.ordered {
-			r.update(func() { r.failure = "it has no leader at the source" })
-		}
+	case now.Before(r.compareAt), !found:
 		return order, false
 	case r.ordered && (leader == r.leader || leader.Epoch < r.leader.Epoch && !failing): // a broker's metadata can be old
 		return order, false

@@ -40,12 +40,16 @@ func (c *copier) eachLed(visit func(r *replica, epoch cluster.LeaderEpoch)) {
 }
 
 func (c *copier) describe() (reports []plan.Partition) {
-	following := c.follows()
+	following, view := c.follows(), c.source.View()
 	c.eachLed(func(r *replica, epoch cluster.LeaderEpoch) {
 		report := r.report(epoch)
 		if !following {
 			if known := r.log.Producers().List(); len(known) > 0 {
 				report.Producer = known[len(known)-1].ProducerID
+			}
+		} else if view != nil {
+			if _, led := view.Leader(r.tp); !led {
+				report.Failure = "it has no leader at the source"
 			}
 		}
 		reports = append(reports, report)

@@ -64,7 +64,8 @@ func needs(operation, kind string, denied []string) string {
 func (r *review) checkRights(ctx context.Context) {
 	bindings, secured, err := r.source.ACLs(ctx, r.view, kmsg.ACLResourceTypeTopic)
 	r.need(err, "Describe", "ACLs")
-	denied, err := r.source.Unreadable(ctx, r.view, probes(r.view.Names(), bindings))
+	r.probes = probes(r.view.Names(), bindings)
+	denied, err := r.source.Unreadable(ctx, r.view, r.probes)
 	if err != nil {
 		r.refuse("It is not known which topics the source's login may read: %v.", err)
 	} else if len(denied) > 0 {
@@ -81,7 +82,7 @@ func (r *review) checkRights(ctx context.Context) {
 		r.hinder("The source has ACLs, and the standby no authorizer: everyone could do everything. Set authorizer.class.name.")
 	case secured && keys.AllowWithoutACL && len(keys.SuperUsers) == 0:
 		r.warn("The source's ACLs will also apply to the standby's brokers and operators. Name them in super.users.")
-	case mayBeOpen && !keys.AllowWithoutACL:
+	case secured && !keys.AllowWithoutACL: // groups and transactional ids may rely on it, too
 		r.warn("If the source has allow.everyone.if.no.acl.found=true, set it on the standby, too. Otherwise that refuses applications without an ACL.")
 	}
 	if _, err := r.source.Quotas(ctx, r.view); errors.Is(err, wire.ErrNotServed) {

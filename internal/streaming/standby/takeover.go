@@ -21,8 +21,6 @@ import (
 // that must outlast a crash is in the state.
 
 const (
-	// lagMax is the lag at which a switch may begin. Clients wait while the standby catches up.
-	lagMax = 5 * time.Second
 	// quietTime is for how long a source with an operator's fence must not have written. It shows a fence that leaks.
 	quietTime = 500 * time.Millisecond
 	stepPause = 10 * time.Millisecond
@@ -62,15 +60,8 @@ func (m *manager) begin(ctx context.Context, state *stored, selfFence bool) erro
 		if err != nil {
 			return err
 		}
-		for _, t := range status.Topics {
-			switch lag := time.Duration(status.AtMs-t.CompleteMs) * time.Millisecond; {
-			case len(t.Failing) > 0:
-				return waiting(t.Failing[0])
-			case t.CompleteMs == 0:
-				return waiting(fmt.Sprintf("the first copy of %s lacks %d records", t.Name, t.Behind))
-			case lag > lagMax:
-				return waiting(fmt.Sprintf("%s lags by %v", t.Name, lag.Round(time.Second)))
-			}
+		if why := status.Delay(); why != "" {
+			return waiting(why)
 		}
 	}
 	return m.change(ctx, func(now plan.State) (plan.State, error) {

@@ -28,6 +28,9 @@ func showCluster(ctx context.Context, s *session) error {
 		return err
 	}
 	s.warnHidden(state)
+	if err := s.checkActive(ctx); err != nil {
+		s.note("WARN: %v", err)
+	}
 	addresses := []string{}
 	for _, member := range state.Members {
 		addresses = append(addresses, member.Address)

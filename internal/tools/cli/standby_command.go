@@ -125,6 +125,8 @@ func (s *standby) check(ctx context.Context, args []string) (err error) {
 		s.say("This cluster can follow it.")
 	case len(r.Shortfalls) > 0:
 		return errCannotSwitch
+	case answer.Status.Delay() != "":
+		s.say("Nothing prevents a switch, but it would wait: %s.", tools.Printable(answer.Status.Delay()))
 	default:
 		s.say("Nothing prevents a switch. %s", admin.LagText(answer.Status))
 	}
@@ -193,7 +195,7 @@ func followCommand(t *standbyTarget) *cobra.Command {
 }
 
 // atTerminal reports whether a person can see a question, and answer it.
-func (s *standby) atTerminal() bool { return tools.IsTerminal(s.in) && tools.IsTerminal(s.err) }
+func (s *standby) atTerminal() bool { return tools.IsTerminal(s.in) }
 
 // confirmClosing asks before an active cluster becomes a standby.
 func (s *standby) confirmClosing(ctx context.Context, source string) error {
@@ -338,13 +340,18 @@ func (t *target) onActive(work func(ctx context.Context, s *session, args []stri
 
 // confirm returns nil if the user has given --yes, or types that word.
 func (s *standby) confirm(ctx context.Context, yes bool, consequence string) error {
+	const question = `Type "yes" to continue: `
 	for line := range strings.SplitSeq(consequence, "\n") {
 		s.note("%s", line)
 	}
 	if yes {
 		return nil
 	}
-	fmt.Fprint(s.err, `Type "yes" to continue: `)
+	if terminal, writable := s.in.(io.Writer); writable && s.atTerminal() && !tools.IsTerminal(s.err) {
+		fmt.Fprintf(terminal, "%s\n%s", consequence, question) // the output may go only into a file
+	} else {
+		fmt.Fprint(s.err, question)
+	}
 	typed := make(chan string, 1)
 	go func() { // it reads no further line: the operator's commands may ask for passwords
 		line, _ := bufio.NewReader(s.in).ReadSlice('\n')

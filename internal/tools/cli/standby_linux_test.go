@@ -27,7 +27,7 @@ func (s site) atTerminal(line, typed string) error {
 	cmd.SilenceUsage = true
 	cmd.SetArgs(strings.Fields(line + " -c " + s.address()))
 	cmd.SetIn(terminal)
-	cmd.SetErr(terminal)
+	cmd.SetErr(s.t.Output()) // as with 2>&1 | tee
 	cmd.SetOut(s.t.Output())
 	return cmd.ExecuteContext(s.t.Context())
 }

@@ -143,6 +143,7 @@ func TestStandbyFollowsRecordsTopicsAndSettings(t *testing.T) {
 	standby.expect("standby status", "at up to 20 MB/s. It lags by .* early 2 0 ")
 	standby.expect("config show topic/early", "retention.ms dynamic topic 123456789")
 	standby.expect("doctor", "This cluster follows .* It lags by .* ok$")
+	standby.expect("cluster", `the role "following"`)
 	standby.expectNoWrites("early")
 	for _, line := range []string{"topic create own", "config set topic/early retention.ms=999999999", "group list", "produce early"} {
 		standby.expect(line, "error: .*understudy standby status")
@@ -423,6 +424,7 @@ func TestStandbyNamesItsRightsAndFollowsACLs(t *testing.T) {
 	_, err := source.client.CreateACLs(t.Context(), denial)
 	source.must(err)
 	standby.await("standby status", "Topics may be missing.* --resource-pattern-type prefixed --topic 'pay'")
+	standby.expect("standby check", "DescribeConfigs --resource-pattern-type prefixed --topic 'pay'.* If the source has allow.everyone")
 	_, err = source.client.DeleteACLs(t.Context(), denial)
 	source.must(err)
 
@@ -461,7 +463,12 @@ func TestSwitchNeedsForceForALesserStandby(t *testing.T) {
 	standby.expect("standby switch", "error: the switch is refused without --force")
 	standby.expect("standby switch --force --dry-run", "The source fences itself.* Nothing was changed. ok$")
 	source.write(source.application(), "orders", "still")
-	standby.expect("standby switch --force", "has taken over.* ok$")
+	source.topic("single", 1, []int32{2})
+	standby.awaitRecordsOf(source)
+	source.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 2})
+	standby.await("standby status", "single-0: it has no leader at the source")
+	source.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 2})
+	standby.await("standby switch --force", "has taken over.* ok$")
 	standby.expect("standby switch --dry-run --redirect false", "has taken over already.* ok$")
 }
 

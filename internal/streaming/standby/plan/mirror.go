@@ -70,15 +70,22 @@ var brokerLimits = []struct {
 	{"socket.request.max.bytes", -1, "Large requests could be refused"},
 	{"message.max.bytes", -1, "New topics could refuse large records"},
 	{"num.partitions", 0, "New topics would differ"},
+	{retentionKey, 0, "New topics would differ"},
+	{"log.retention.bytes", 0, "New topics would differ"},
+	{"log.cleanup.policy", 0, "New topics would differ"},
+	{"log.message.timestamp.type", 0, "New topics would differ"},
+	{"default.replication.factor", -1, "New topics would differ"},
+	{minISRKey, -1, "New topics would differ"},
 	{"auto.create.topics.enable", 0, "Applications that name a new topic would notice"},
 }
 
-const offsetsRetentionKey = "offsets.retention.minutes"
+const offsetsRetentionKey, retentionKey = "offsets.retention.minutes", "log.retention.ms"
 
 // CompareBrokers adds the differences between a broker of the source and one of ours. It repeats no sentence.
 func (r *Review) CompareBrokers(source map[string]Setting, standby map[string]string) {
+	limits := BrokerLimits(source)
 	for _, limit := range brokerLimits {
-		theirs, ours := source[limit.key].Value, standby[limit.key]
+		theirs, ours := limits[limit.key], standby[limit.key]
 		there, _ := strconv.ParseInt(theirs, 10, 64)
 		here, _ := strconv.ParseInt(ours, 10, 64)
 		harmless := strings.EqualFold(theirs, ours) || (limit.worse != 0 && cmp.Compare(here, there) != limit.worse)
@@ -96,11 +103,19 @@ func (r *Review) CompareBrokers(source map[string]Setting, standby map[string]st
 }
 
 // BrokerLimits returns those of a broker's settings that CompareBrokers reads.
-func BrokerLimits(all map[string]string) map[string]string {
+func BrokerLimits(all map[string]Setting) map[string]string {
 	some := map[string]string{}
 	for _, limit := range brokerLimits {
-		some[limit.key] = all[limit.key]
+		some[limit.key] = all[limit.key].Value
 	}
+	inMs := func(key string, unit time.Duration) string {
+		count, err := strconv.ParseInt(all[key].Value, 10, 64)
+		if err != nil {
+			return ""
+		}
+		return strconv.FormatInt(max(count*unit.Milliseconds(), -1), 10)
+	}
+	some[retentionKey] = cmp.Or(some[retentionKey], inMs("log.retention.minutes", time.Minute), inMs("log.retention.hours", time.Hour))
 	return some
 }
 

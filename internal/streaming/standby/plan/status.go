@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 )
@@ -115,6 +116,22 @@ func (p *Partition) Behind() int64 {
 // result is the time since following began.
 func (s *Status) LagSeconds(state *State, nowMs int64) float64 {
 	return float64(max(nowMs-cmp.Or(s.CompleteMs, state.SinceMs), 0)) / 1000
+}
+
+// Delay returns why a switch would not begin yet, or "". Clients wait while the standby catches up.
+func (s *Status) Delay() string {
+	const lagMax = 5 * time.Second
+	for _, t := range s.Topics {
+		switch lag := time.Duration(s.AtMs-t.CompleteMs) * time.Millisecond; {
+		case len(t.Failing) > 0:
+			return t.Failing[0]
+		case t.CompleteMs == 0:
+			return fmt.Sprintf("the first copy of %s lacks %d records", t.Name, t.Behind)
+		case lag > lagMax:
+			return fmt.Sprintf("%s lags by %v", t.Name, lag.Round(time.Second))
+		}
+	}
+	return ""
 }
 
 // Obstacles returns why no waiting would complete the copy.

@@ -52,7 +52,7 @@ func (v *Survey) first(reason func(*Partition) string) string {
 // Leaderless returns why a failover could not end. Every log must be sealed before the first client writes.
 func (v *Survey) Leaderless() string {
 	if why := v.first(func(*Partition) string { return "" }); why != "" {
-		return why + `; start a broker that has it, or give it up with "understudy topic delete"`
+		return why + `; start a broker that has it, with an empty disk if its own is lost; "understudy doctor" has the next steps`
 	}
 	return ""
 }

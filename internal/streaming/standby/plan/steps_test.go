@@ -156,6 +156,17 @@ func TestSettings(t *testing.T) {
 	}
 }
 
+func TestRetentionIsComparedInAnyUnit(t *testing.T) {
+	ours := BrokerLimits(map[string]Setting{"log.retention.minutes": {Value: "120"}, "log.retention.hours": {Value: "168"}})
+	for hours, want := range map[string]int{"2": 0, "168": 1, "-1": 1} {
+		var r Review
+		r.CompareBrokers(map[string]Setting{"log.retention.hours": {Value: hours}}, ours)
+		if len(r.Warnings) != want {
+			t.Errorf("%s hours: %v", hours, r.Warnings)
+		}
+	}
+}
+
 func TestAddMinISR(t *testing.T) {
 	for _, test := range []struct {
 		theirs, sourceReplicas, ours, replicas int
