@@ -26,46 +26,45 @@ var debezium = foreign.Set{Name: "debezium", Jars: []string{
 
 const sparkVersion = "4.2.1"
 
-// TestApplications has programs that calculate with offsets, or read to a topic's end. The failover loses the last records.
-func TestApplications(t *testing.T) {
-	for name, failover := range map[string]bool{"switch": false, "failover": true} {
-		t.Run(name, func(t *testing.T) {
-			longtest.Require(t)
-			s := setUp(t, scenario{source: ours, brokers: 3})
-			harness.CreateTopics(t, s.admin(s.Source), 1, 3, nil, "schemas", "events", "lines")
-			s.command("follow", strings.Join(s.Link.Addrs(), ","))
-			schemas, batches := s.java("Schemas", "schemas"), s.spark()
-			s.writeEvents(20)
-			s.expectCount("Debezium", schemas(), 0)
-			s.expectCount("Spark", batches(), 20)
-			passLine := s.connect()
-			passLine("first")
-			s.catchUp()
+func TestApplicationsAfterASwitch(t *testing.T)   { playApplications(t, false) }
+func TestApplicationsAfterAFailover(t *testing.T) { playApplications(t, true) }
 
-			kept := 5
-			if failover {
-				s.Link.Shut()
-				kept = 0
-			}
-			s.writeEvents(5)
-			passLine("last")
-			if failover {
-				s.Source.KillAll()
-				t.Log(s.command("failover", "--yes"))
-				must.NoError(t, s.Lead(t.Context(), s.Standby))
-			} else {
-				_, err := s.Command(t.Context(), s.Hooks(t.Context()), "switch")
-				must.NoError(t, err)
-				s.Source.KillAll()
-			}
+// playApplications has programs that calculate with offsets, or read to a topic's end. The failover loses the last records.
+func playApplications(t *testing.T, failover bool) {
+	longtest.Require(t)
+	s := setUp(t, scenario{source: ours, brokers: 3})
+	harness.CreateTopics(t, s.admin(s.Source), 1, 3, nil, "schemas", "events", "lines")
+	s.command("follow", strings.Join(s.Link.Addrs(), ","))
+	schemas, batches := s.java("Schemas", "schemas"), s.spark()
+	s.writeEvents(20)
+	s.expectCount("Debezium", schemas(), 0)
+	s.expectCount("Spark", batches(), 20)
+	passLine := s.connect()
+	passLine("first")
+	s.catchUp()
 
-			passLine("new")
-			s.readToEnd(20 + kept)
-			s.expectCount("Debezium", schemas(), 1)
-			s.writeEvents(20)
-			s.expectCount("Spark", batches(), kept+20)
-		})
+	kept := 5
+	if failover {
+		s.Link.Shut()
+		kept = 0
 	}
+	s.writeEvents(5)
+	passLine("last")
+	if failover {
+		s.Source.KillAll()
+		t.Log(s.command("failover", "--yes"))
+		must.NoError(t, s.Lead(t.Context(), s.Standby))
+	} else {
+		_, err := s.Command(t.Context(), s.Hooks(t.Context()), "switch")
+		must.NoError(t, err)
+		s.Source.KillAll()
+	}
+
+	passLine("new")
+	s.readToEnd(20 + kept)
+	s.expectCount("Debezium", schemas(), 1)
+	s.writeEvents(20)
+	s.expectCount("Spark", batches(), kept+20)
 }
 
 func (s *stage) servers() string { return strings.Join(s.Clients.Addrs(), ",") }

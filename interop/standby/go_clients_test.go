@@ -126,6 +126,7 @@ func (c *client) write(producer *kgo.Client, topic, value string, partitions ...
 	for _, partition := range partitions {
 		records = append(records, &kgo.Record{Topic: topic, Partition: partition, Value: []byte(value)})
 	}
+	defer context.AfterFunc(c.ctx, producer.Close)() // records in flight do not end with their context
 	return producer.ProduceSync(c.ctx, records...).FirstErr()
 }
 

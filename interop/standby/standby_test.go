@@ -47,34 +47,45 @@ type scenario struct {
 	quick    bool   // without Java's clients and an operator's mistakes
 }
 
-func TestStandby(t *testing.T) {
-	for name, c := range map[string]scenario{
-		"quick":             {source: "3.9.2", brokers: 1, quick: true},
-		"switch-from-1.1":   {source: "1.1.1", brokers: 1},
-		"switch-from-2.4":   {source: "2.4.1", brokers: 1},
-		"switch-from-2.8":   {source: "2.8.2", brokers: 3},
-		"switch-from-3.9":   {source: "3.9.2", brokers: 3},
-		"switch-from-4":     {source: "4.2.0", brokers: 3, wayOut: true},
-		"switch-from-ours":  {source: ours, brokers: 3},
-		"failover-from-3.9": {source: "3.9.2", brokers: 3, failover: true},
-		"failover-from-4":   {source: "4.2.0", brokers: 3, failover: true},
-		"failover-of-ours":  {source: ours, brokers: 3, failover: true, wayOut: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			longtest.Require(t)
-			s := setUp(t, c)
-			s.clients = startClients(t, c, s.Clients.Addrs())
-			s.clients.awaitEvent("begun", "held")
-			s.follow()
-			if c.failover {
-				s.failOver()
-			} else {
-				s.switchOver()
-			}
-			if stored := s.account(); c.wayOut {
-				s.leaveForApache(stored)
-			}
-		})
+func TestQuickSwitch(t *testing.T) { play(t, scenario{source: "3.9.2", brokers: 1, quick: true}) }
+
+func TestSwitchFromKafka11(t *testing.T) { play(t, scenario{source: "1.1.1", brokers: 1}) }
+
+func TestSwitchFromKafka24(t *testing.T) { play(t, scenario{source: "2.4.1", brokers: 1}) }
+
+func TestSwitchFromKafka28(t *testing.T) { play(t, scenario{source: "2.8.2", brokers: 3}) }
+
+func TestSwitchFromKafka39(t *testing.T) { play(t, scenario{source: "3.9.2", brokers: 3}) }
+
+func TestSwitchFromKafka4(t *testing.T) { play(t, scenario{source: "4.2.0", brokers: 3, wayOut: true}) }
+
+func TestSwitchFromOurs(t *testing.T) { play(t, scenario{source: ours, brokers: 3}) }
+
+func TestFailoverFromKafka39(t *testing.T) {
+	play(t, scenario{source: "3.9.2", brokers: 3, failover: true})
+}
+
+func TestFailoverFromKafka4(t *testing.T) {
+	play(t, scenario{source: "4.2.0", brokers: 3, failover: true})
+}
+
+func TestFailoverFromOurs(t *testing.T) {
+	play(t, scenario{source: ours, brokers: 3, failover: true, wayOut: true})
+}
+
+func play(t *testing.T, c scenario) {
+	longtest.Require(t)
+	s := setUp(t, c)
+	s.clients = startClients(t, c, s.Clients.Addrs())
+	s.clients.awaitEvent("begun", "held")
+	s.follow()
+	if c.failover {
+		s.failOver()
+	} else {
+		s.switchOver()
+	}
+	if stored := s.account(); c.wayOut {
+		s.leaveForApache(stored)
 	}
 }
 
