@@ -88,6 +88,7 @@ func TestTransactions(t *testing.T) {
 			{side: p.reference, id: fmt.Sprint("tx-", seed)}, {side: p.candidate, id: fmt.Sprint("tx-", seed)},
 		}
 		for _, s := range sides {
+			s.versions = rand.New(rand.NewPCG(seed, 4))
 			s.prepare(t)
 		}
 		rng := rand.New(rand.NewPCG(seed, 3))
@@ -112,8 +113,11 @@ type transactional struct {
 		id    int64
 		epoch int16
 	}
-	first int64 // producer ids are compared by their distance from the first
+	first    int64      // producer ids are compared by their distance from the first
+	versions *rand.Rand // each request has its own
 }
+
+func (s *transactional) versionUpTo(last int) int16 { return int16(s.versions.IntN(last + 1)) }
 
 func (s *transactional) prepare(t *testing.T) {
 	t.Helper()
@@ -131,7 +135,7 @@ func (s *transactional) prepare(t *testing.T) {
 		fetch := kmsg.NewPtrOffsetFetchRequest()
 		fetch.Version, fetch.Group = 2, s.id
 		response, err := s.ask(1, fetch)
-		return err == nil && response.(*kmsg.OffsetFetchResponse).ErrorCode == 0 && s.init(t, 0, false) == nil
+		return err == nil && response.(*kmsg.OffsetFetchResponse).ErrorCode == 0 && s.init(t, 0, false, 4) == nil
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -156,9 +160,9 @@ func (s *transactional) settledCode(t *testing.T, request kmsg.Request, code fun
 	return response, err
 }
 
-func (s *transactional) init(t *testing.T, who int, known bool) error {
+func (s *transactional) init(t *testing.T, who int, known bool, version int16) error {
 	request := kmsg.NewPtrInitProducerIDRequest()
-	request.Version, request.TransactionalID, request.TransactionTimeoutMillis = 4, &s.id, 600_000
+	request.Version, request.TransactionalID, request.TransactionTimeoutMillis = version, &s.id, 600_000
 	if known {
 		request.ProducerID, request.ProducerEpoch = s.producers[who].id, s.producers[who].epoch
 	}
@@ -176,11 +180,11 @@ func (s *transactional) step(t *testing.T, who, what, argument int) string {
 	p := &s.producers[who]
 	switch what {
 	case 0, 1:
-		err := s.init(t, who, what == 0)
+		err := s.init(t, who, what == 0, s.versionUpTo(5))
 		return fmt.Sprintf("init (known: %v): producer %d, epoch %d, %v", what == 0, p.id-s.first, p.epoch, err)
 	case 2, 3, 4:
 		request := kmsg.NewPtrAddPartitionsToTxnRequest()
-		request.Version, request.TransactionalID, request.ProducerID, request.ProducerEpoch = 3, s.id, p.id, p.epoch
+		request.Version, request.TransactionalID, request.ProducerID, request.ProducerEpoch = s.versionUpTo(3), s.id, p.id, p.epoch
 		request.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: s.id, Partitions: []int32{int32(argument)}}} // 3 does not exist
 		_, err := s.settledCode(t, request, func(r kmsg.Response) int16 {
 			return r.(*kmsg.AddPartitionsToTxnResponse).Topics[0].Partitions[0].ErrorCode
@@ -188,12 +192,12 @@ func (s *transactional) step(t *testing.T, who, what, argument int) string {
 		return fmt.Sprintf("add partition %d: %v", argument, err)
 	case 5:
 		request := kmsg.NewPtrAddOffsetsToTxnRequest()
-		request.Version, request.TransactionalID, request.ProducerID, request.ProducerEpoch, request.Group = 3, s.id, p.id, p.epoch, s.id
+		request.Version, request.TransactionalID, request.ProducerID, request.ProducerEpoch, request.Group = s.versionUpTo(4), s.id, p.id, p.epoch, s.id
 		_, err := s.settledCode(t, request, func(r kmsg.Response) int16 { return r.(*kmsg.AddOffsetsToTxnResponse).ErrorCode })
 		return fmt.Sprintf("add offsets: %v", err)
 	case 6, 7:
 		request := kmsg.NewPtrTxnOffsetCommitRequest()
-		request.Version, request.TransactionalID, request.ProducerID, request.ProducerEpoch, request.Group = 3, s.id, p.id, p.epoch, s.id
+		request.Version, request.TransactionalID, request.ProducerID, request.ProducerEpoch, request.Group = s.versionUpTo(4), s.id, p.id, p.epoch, s.id
 		request.Generation = -1
 		partition := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 		partition.Partition, partition.Offset = int32(argument), int64(argument*10)
@@ -204,7 +208,7 @@ func (s *transactional) step(t *testing.T, who, what, argument int) string {
 		return fmt.Sprintf("commit offset of %d: %v", argument, err)
 	case 8, 9:
 		request := kmsg.NewPtrEndTxnRequest()
-		request.Version, request.TransactionalID, request.ProducerID, request.ProducerEpoch, request.Commit = 3, s.id, p.id, p.epoch, argument > 0
+		request.Version, request.TransactionalID, request.ProducerID, request.ProducerEpoch, request.Commit = s.versionUpTo(4), s.id, p.id, p.epoch, argument > 0
 		_, err := s.settledCode(t, request, func(r kmsg.Response) int16 { return r.(*kmsg.EndTxnResponse).ErrorCode })
 		return fmt.Sprintf("end (commit: %v): %v", argument > 0, err)
 	case 10:

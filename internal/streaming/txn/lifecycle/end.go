@@ -28,7 +28,8 @@ func (t *Transaction) End(now time.Time, r *EndRequest, out *statemachine.Effect
 		prepare, complete = PrepareCommit, CompleteCommit
 	}
 	refuse := func(code *kerr.Error) { out.Reply(r.Token, Result{Err: code}) }
-	repeated := r.Renew && t.renewed(r.Producer)
+	// A restored job of Flink repeats its commit with an older version of the request.
+	repeated := t.renewed(r.Producer) && (r.Renew || t.Status == prepare || t.Status == complete)
 	code := t.fenced(r.Producer)
 	switch {
 	case code != nil && !repeated:
@@ -39,7 +40,7 @@ func (t *Transaction) End(now time.Time, r *EndRequest, out *statemachine.Effect
 		// Without a transaction, the producer failed before it wrote anything. It gets a new epoch
 		// for the next one.
 		t.end(now, r, prepare, out)
-	case t.Status == complete && repeated == r.Renew: // the response to an earlier request was lost
+	case t.Status == complete && (repeated || !r.Renew): // the response to an earlier request was lost
 		out.Reply(r.Token, Result{Producer: t.Producer()})
 	default:
 		refuse(kerr.InvalidTxnState)

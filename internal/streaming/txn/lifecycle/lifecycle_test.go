@@ -188,6 +188,8 @@ func TestEachTransactionHasItsEpoch(t *testing.T) {
 	b.expect("commit again, while the marker is written", b.endAs(commit).Err, kerr.ConcurrentTransactions)
 	b.marked()
 	b.expect("commit again, because the answer was lost", b.endAs(commit), Result{Producer: next})
+	b.expect("commit again, with an older version", b.endAs(EndRequest{Producer: p, Commit: true}), Result{Producer: next})
+	b.expect("abort it, with an older version", b.endAs(EndRequest{Producer: p}).Err, kerr.ProducerFenced)
 	b.expect("a late batch of that transaction", b.add(p, part0), kerr.ProducerFenced)
 	b.expect("commit of nothing", b.endAs(EndRequest{Producer: next, Commit: true, Renew: true}).Err, kerr.InvalidTxnState)
 	b.expect("abort of nothing", b.endAs(EndRequest{Producer: next, Renew: true}), Result{Producer: Producer{ID: 7, Epoch: 2}})
