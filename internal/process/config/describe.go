@@ -77,6 +77,16 @@ func DescribeTopic(topic map[string]string, broker BrokerLayers) []Entry {
 	return entries
 }
 
+// DescribeGroup lists the settings of a consumer group, by their names in Kafka 4. All groups have the broker's values.
+func DescribeGroup(broker BrokerLayers) (entries []Entry) {
+	for _, name := range []string{"consumer.heartbeat.interval.ms", "consumer.session.timeout.ms"} {
+		entry := brokerKeys.byName["group."+name].describe(broker)
+		entry.Name = name
+		entries = append(entries, entry)
+	}
+	return entries
+}
+
 // told formats a topic's value as Apache's broker does: it parses the value and writes it again.
 // Synonyms keep the original text (ConfigDef.convertToString).
 func (t Type) told(value string) string {

@@ -85,7 +85,9 @@ func TestARepairLeavesTheRoomThatAnOperatorHasMade(t *testing.T) {
 	c.awaitAlive(2)
 	producer = c.client(kgo.ProducerBatchCompression(kgo.NoCompression())) // the port has changed
 	c.until("the broker tells that it needs room", func() bool {
-		response, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(t.Context(), producer.Broker(2))
+		request := kmsg.NewPtrDescribeLogDirsRequest()
+		request.UnknownTags.Set(cluster.RepairRoomTag, nil)
+		response, err := request.RequestWith(t.Context(), producer.Broker(2))
 		if err != nil || len(response.Dirs[0].Topics) == 0 {
 			return false
 		}

@@ -201,6 +201,8 @@ type ListOffsetsPart struct {
 	TP                 cluster.TopicPartition
 	CurrentLeaderEpoch cluster.LeaderEpoch
 	Timestamp          int64
+	BySegments         bool // version 0, which asks for up to MaxOffsets in ListOffsetsResult.Before
+	MaxOffsets         int
 }
 
 // ListOffsetsResult answers a ListOffsetsPart. Offset and Timestamp are -1 if no record matches.
@@ -213,6 +215,7 @@ type ListOffsetsResult struct {
 	LogStart    cluster.Offset   // for the controller
 	OwnFolder   bool             // the same
 	CleanStop   bool             // the same
+	Before      []cluster.Offset // the highest first
 }
 
 // EndOffsetPart asks for the end offset of an epoch in the leader's log.

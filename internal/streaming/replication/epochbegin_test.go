@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"reflect"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -38,13 +39,13 @@ func TestEpochBeginIsSaved(t *testing.T) {
 		c.elect(t0, 2, ids(2))
 		c.eventually("the record is committed", func() bool { return c.describe(2, t0).HighWatermark == 3 })
 		want := ListOffsetsResult{LeaderEpoch: 1, Offset: 3, Timestamp: 0}
-		if got := ask(2); got != want {
+		if got := ask(2); !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v, want %+v", got, want)
 		}
 		c.kill(2)
 		c.restart(2)
 		c.elect(t0, cluster.NoBroker, ids(2), 2)
-		if got := ask(2); got != want {
+		if got := ask(2); !reflect.DeepEqual(got, want) {
 			t.Errorf("the next process: %+v, want %+v", got, want)
 		}
 		consumer := []ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, Timestamp: cluster.EpochBeginTimestamp}}

@@ -120,7 +120,11 @@ func (m *Manager) ListOffsets(replica cluster.BrokerID, isolation int8, parts []
 	results := make([]ListOffsetsResult, len(parts))
 	ticket, until := new(commitlog.Ticket), m.background.Now().Add(tierSearchTimeout)
 	m.ReadEach(len(parts), searchers, func(i int, mayWait bool) error {
-		results[i] = m.listOffset(replica, isolation, &parts[i], ticket, mayWait, until)
+		if parts[i].BySegments {
+			results[i].Before, results[i].Err = m.offsetsBefore(replica, &parts[i], ticket, mayWait)
+		} else {
+			results[i] = m.listOffset(replica, isolation, &parts[i], ticket, mayWait, until)
+		}
 		return results[i].Err
 	}, func() { done(results) })
 }

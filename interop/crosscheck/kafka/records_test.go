@@ -324,8 +324,8 @@ func (g *generator) listOffsets() kmsg.Request {
 			partition.CurrentLeaderEpoch = g.epoch()
 			partition.Timestamp = pick[int64](g, -1, -2, -3, -4, -5, -6, 0, 1, firstTime, firstTime+500, firstTime+1003, math.MaxInt64, math.MinInt64)
 			partition.MaxNumOffsets = pick[int32](g, 1, 1, 10, 0, -1)
-			if g.version == 0 { // the bases of segments, of which we give one
-				partition.Timestamp, partition.MaxNumOffsets = pick[int64](g, -1, -2), 1
+			if g.version == 0 { // a negative number is an exception in Apache's broker
+				partition.MaxNumOffsets = max(partition.MaxNumOffsets, 0)
 			}
 			return partition
 		})

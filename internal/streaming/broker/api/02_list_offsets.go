@@ -13,7 +13,7 @@ import (
 )
 
 // ListOffsets (key 2), versions 0 to 9: the first and last offset of a partition, or the first one
-// at or after a time. v0 returns a list, here of one entry at most; v2 isolation level; v4 leader
+// at or after a time. v0 lists where the segments before it begin; v2 isolation level; v4 leader
 // epochs; v5 OFFSET_NOT_AVAILABLE; v7 timestamp -3, the record with the largest timestamp; v8 -4,
 // the first offset on the broker's own disks; v9 -5, the last offset in tiered storage.
 
@@ -59,12 +59,16 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 			if request.Version < 4 {
 				part.CurrentLeaderEpoch = cluster.NoLeaderEpoch
 			}
+			if request.Version == 0 {
+				part.BySegments, part.MaxOffsets = true, int(partition.MaxNumOffsets)
+			}
 			since, known := timestampVersions[partition.Timestamp]
 			drains := partition.Timestamp == cluster.DrainTimestamp
 			switch {
 			case denied != nil:
 				refused[len(parts)] = denied
-			case times[part.TP] > 1 && request.Version > 0:
+			case part.BySegments: // it has no special timestamps but the two ends
+			case times[part.TP] > 1:
 				refused[len(parts)] = kerr.InvalidRequest
 			case partition.Timestamp < 0 && (!known || request.Version < since), drains && caller != replication.Broker:
 				refused[len(parts)] = kerr.UnsupportedVersion
@@ -92,7 +96,7 @@ func (h *partitionHandlers) answerListOffsets(request *wire.Request, results []r
 				result = replication.ListOffsetsResult{Err: refused[at]}
 			}
 			at++
-			topic.Partitions = append(topic.Partitions, h.listedOffset(request.Version, asked, result))
+			topic.Partitions = append(topic.Partitions, h.listedOffset(request, asked, result))
 		}
 		response.Topics = append(response.Topics, topic)
 	}
@@ -100,23 +104,23 @@ func (h *partitionHandlers) answerListOffsets(request *wire.Request, results []r
 }
 
 func (h *partitionHandlers) listedOffset(
-	version int16, asked kmsg.ListOffsetsRequestTopicPartition, result replication.ListOffsetsResult,
+	request *wire.Request, asked kmsg.ListOffsetsRequestTopicPartition, result replication.ListOffsetsResult,
 ) kmsg.ListOffsetsResponseTopicPartition {
 	answer := kmsg.ListOffsetsResponseTopicPartition{Partition: asked.Partition, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 	if result.Tail != nil {
-		answer.UnknownTags.Set(cluster.LogTailTag, result.Tail.Encode())
+		request.AddPrivate(&answer.UnknownTags, cluster.LogTailTag, result.Tail.Encode())
 	}
 	if result.LogStart > 0 {
-		answer.UnknownTags.Set(cluster.LogStartTag, cluster.EncodeLogStart(result.LogStart))
+		request.AddPrivate(&answer.UnknownTags, cluster.LogStartTag, cluster.EncodeLogStart(result.LogStart))
 	}
 	if result.CleanStop {
-		answer.UnknownTags.Set(cluster.CleanStopTag, nil)
+		request.AddPrivate(&answer.UnknownTags, cluster.CleanStopTag, nil)
 	}
 	if result.OwnFolder {
-		answer.UnknownTags.Set(cluster.OwnFolderTag, nil)
+		request.AddPrivate(&answer.UnknownTags, cluster.OwnFolderTag, nil)
 	}
 	if result.Err != nil {
-		if errors.Is(result.Err, kerr.OffsetNotAvailable) && version < 5 {
+		if errors.Is(result.Err, kerr.OffsetNotAvailable) && request.Version < 5 {
 			result.Err = kerr.LeaderNotAvailable
 		}
 		answer.ErrorCode = h.code(result.Err)
@@ -126,8 +130,8 @@ func (h *partitionHandlers) listedOffset(
 		return answer
 	}
 	answer.Timestamp, answer.Offset, answer.LeaderEpoch = result.Timestamp, int64(result.Offset), int32(result.LeaderEpoch)
-	if version == 0 && result.Offset >= 0 && asked.MaxNumOffsets > 0 {
-		answer.OldStyleOffsets = []int64{int64(result.Offset)}
+	for _, offset := range result.Before {
+		answer.OldStyleOffsets = append(answer.OldStyleOffsets, int64(offset))
 	}
 	return answer
 }

@@ -114,7 +114,7 @@ func replyMarkers(request *wire.Request, results []txn.MarkerResult) {
 		entry, errs := &response.Markers[entries[m.ProducerID]], results[i].Errs
 		if wantsReceipts {
 			earlier, _ := cluster.Tagged(&entry.UnknownTags, txn.ReceiptsTag)
-			entry.UnknownTags.Set(txn.ReceiptsTag, append(earlier, results[i].Receipts...))
+			request.AddPrivate(&entry.UnknownTags, txn.ReceiptsTag, append(earlier, results[i].Receipts...))
 		}
 		for _, topic := range m.Topics {
 			answer := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: topic.Topic}

@@ -17,7 +17,7 @@ import (
 	"understudy/internal/streaming/wire"
 )
 
-// DescribeConfigs (key 32), versions 0 to 4: topics from any broker, a broker's own
+// DescribeConfigs (key 32), versions 0 to 4: topics and groups from any broker, a broker's own
 // configuration and loggers from that broker, and the cluster-wide dynamic defaults (broker ""). v1
 // synonyms and sources, v3 types and documentation.
 
@@ -41,7 +41,7 @@ func (h *configHandlers) handleDescribeConfigs(request *wire.Request) {
 		var refused error // a resource of an unknown kind fails all of them
 		for i := range body.Resources {
 			switch body.Resources[i].ResourceType {
-			case kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger:
+			case kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeGroupConfig:
 			default:
 				refused = kerr.InvalidRequest
 			}
@@ -75,8 +75,11 @@ func (h *configHandlers) handleDescribeConfigs(request *wire.Request) {
 // configured returns the resource that a configuration belongs to for ACLs. For brokers that is the
 // cluster.
 func configured(kind kmsg.ConfigResourceType, name string) access.Resource {
-	if kind == kmsg.ConfigResourceTypeTopic {
+	switch kind {
+	case kmsg.ConfigResourceTypeTopic:
 		return access.Topic(name)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return access.Group(name)
 	}
 	return access.Cluster
 }
@@ -99,6 +102,11 @@ func (h *configHandlers) describeResource(ctx context.Context, asked *kmsg.Descr
 		return h.describeBroker(), nil
 	case kmsg.ConfigResourceTypeBrokerLogger:
 		return h.describeLoggers(asked.ResourceName)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		if asked.ResourceName == "" {
+			return nil, refusal.New(kerr.InvalidRequest, "The group has no name.")
+		}
+		return config.DescribeGroup(h.layers()), nil
 	}
 	return nil, kerr.InvalidRequest
 }

@@ -38,16 +38,16 @@ func (h *partitionHandlers) handleDescribeLogDirs(request *wire.Request) {
 	_, withTier := cluster.Tagged(&body.UnknownTags, cluster.TierTag)
 	go func() { // it asks the file system
 		response := respond[*kmsg.DescribeLogDirsResponse](request)
-		replicas := h.describeReplicas(wanted, withTier)
+		replicas := h.describeReplicas(request, wanted, withTier)
 		for _, dir := range h.config.LogDirs {
-			response.Dirs = append(response.Dirs, h.describeLogDir(dir, replicas[filepath.Clean(dir)], withSpace, withStrays))
+			response.Dirs = append(response.Dirs, h.describeLogDir(request, dir, replicas[filepath.Clean(dir)], withSpace, withStrays))
 		}
 		request.Reply(response)
 	}()
 }
 
 // describeReplicas describes the wanted logs (nil: all) and their futures by directory, in order of topic and partition.
-func (h *partitionHandlers) describeReplicas(wanted map[cluster.TopicPartition]bool, withTier bool) map[string][]kmsg.DescribeLogDirsResponseDirTopic {
+func (h *partitionHandlers) describeReplicas(request *wire.Request, wanted map[cluster.TopicPartition]bool, withTier bool) map[string][]kmsg.DescribeLogDirsResponseDirTopic {
 	byDir := map[string][]kmsg.DescribeLogDirsResponseDirTopic{}
 	add := func(dir, topic string, partition kmsg.DescribeLogDirsResponseDirTopicPartition) {
 		topics := byDir[dir]
@@ -63,7 +63,7 @@ func (h *partitionHandlers) describeReplicas(wanted map[cluster.TopicPartition]b
 			continue
 		}
 		dir, future := log.Locate()
-		add(dir, tp.Topic, h.describeReplica(log, withTier))
+		add(dir, tp.Topic, h.describeReplica(request, log, withTier))
 		if future != nil {
 			add(future.Dir, tp.Topic, kmsg.DescribeLogDirsResponseDirTopicPartition{
 				Partition: tp.Partition, Size: future.Size, OffsetLag: max(int64(log.EndOffset()-future.End), 0), IsFuture: true,
@@ -73,7 +73,7 @@ func (h *partitionHandlers) describeReplicas(wanted map[cluster.TopicPartition]b
 	return byDir
 }
 
-func (h *partitionHandlers) describeReplica(log *commitlog.Log, withTier bool) kmsg.DescribeLogDirsResponseDirTopicPartition {
+func (h *partitionHandlers) describeReplica(request *wire.Request, log *commitlog.Log, withTier bool) kmsg.DescribeLogDirsResponseDirTopicPartition {
 	tp := log.TopicPartition()
 	partition := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
 	partition.Partition, partition.Size = tp.Partition, log.Size()
@@ -81,29 +81,29 @@ func (h *partitionHandlers) describeReplica(log *commitlog.Log, withTier bool) k
 	switch id, current := log.TopicID(), h.metadata.Image().TopicID(tp.Topic); {
 	case id.IsZero() || id == current:
 	case current.IsZero():
-		partition.UnknownTags.Set(cluster.UnknownTopicIDTag, id[:])
+		request.AddPrivate(&partition.UnknownTags, cluster.UnknownTopicIDTag, id[:])
 	default:
-		partition.UnknownTags.Set(cluster.OtherTopicIDTag, id[:])
+		request.AddPrivate(&partition.UnknownTags, cluster.OtherTopicIDTag, id[:])
 	}
 	if truncations := encodeTruncations(log); truncations != nil {
-		partition.UnknownTags.Set(cluster.TruncationsTag, truncations)
+		request.AddPrivate(&partition.UnknownTags, cluster.TruncationsTag, truncations)
 	}
 	if log.OnlyCopy() {
-		partition.UnknownTags.Set(cluster.OnlyCopyTag, nil)
+		request.AddPrivate(&partition.UnknownTags, cluster.OnlyCopyTag, nil)
 	}
 	if bytes := h.replicas.RoomForRepair(log); bytes > 0 {
-		partition.UnknownTags.Set(cluster.RepairRoomTag, strconv.AppendInt(nil, bytes, 10))
+		request.AddPrivate(&partition.UnknownTags, cluster.RepairRoomTag, strconv.AppendInt(nil, bytes, 10))
 	}
 	if withTier {
 		if status := h.tierStatus(log); status != nil {
 			encoded, _ := json.Marshal(status) // numbers and strings
-			partition.UnknownTags.Set(cluster.TierTag, encoded)
+			request.AddPrivate(&partition.UnknownTags, cluster.TierTag, encoded)
 		}
 	}
 	return partition
 }
 
-func (h *partitionHandlers) describeLogDir(dir string, topics []kmsg.DescribeLogDirsResponseDirTopic, withSpace, withStrays bool) kmsg.DescribeLogDirsResponseDir {
+func (h *partitionHandlers) describeLogDir(request *wire.Request, dir string, topics []kmsg.DescribeLogDirsResponseDirTopic, withSpace, withStrays bool) kmsg.DescribeLogDirsResponseDir {
 	answer := kmsg.NewDescribeLogDirsResponseDir()
 	answer.Dir = dir
 	if absolute, err := filepath.Abs(dir); err == nil {
@@ -117,7 +117,7 @@ func (h *partitionHandlers) describeLogDir(dir string, topics []kmsg.DescribeLog
 	volume, answered := h.volumes.describe(dir, h.readVolume)
 	answer.TotalBytes, answer.UsableBytes = volume.totalBytes, volume.usableBytes
 	if withStrays && answered {
-		h.addStrays(&answer)
+		h.addStrays(request, &answer)
 	}
 	if space, known := h.logs.Directories().Space(answer.Dir); known && withSpace {
 		if space.Volume = volume.id; volume.corrected && !space.Full {
@@ -125,15 +125,15 @@ func (h *partitionHandlers) describeLogDir(dir string, topics []kmsg.DescribeLog
 		}
 		space.ClockAheadSeconds = int64(h.clockAhead(h.runner.Now()).Seconds())
 		data, _ := json.Marshal(space) // numbers and strings cannot fail
-		answer.UnknownTags.Set(cluster.DiskSpaceTag, data)
+		request.AddPrivate(&answer.UnknownTags, cluster.DiskSpaceTag, data)
 	}
 	return answer
 }
 
-func (h *partitionHandlers) addStrays(answer *kmsg.DescribeLogDirsResponseDir) {
+func (h *partitionHandlers) addStrays(request *wire.Request, answer *kmsg.DescribeLogDirsResponseDir) {
 	if strays := h.logs.Strays(answer.Dir); strays != nil {
 		data, _ := json.Marshal(strays) // numbers and strings cannot fail
-		answer.UnknownTags.Set(cluster.StraysTag, data)
+		request.AddPrivate(&answer.UnknownTags, cluster.StraysTag, data)
 	}
 }
 

@@ -55,7 +55,7 @@ func (h *clusterHandlers) handleDescribeCluster(request *wire.Request) {
 	if _, asked := cluster.Tagged(&body.UnknownTags, interbroker.WayBackTag); asked && h.may(request, access.Describe, access.Cluster) == nil {
 		request.Hold(func() {
 			report, _ := json.Marshal(h.wayBack()) // it has only numbers and strings
-			response.UnknownTags.Set(interbroker.WayBackTag, report)
+			request.AddPrivate(&response.UnknownTags, interbroker.WayBackTag, report)
 			h.replyCluster(request, response, h.metadata.Image())
 		})
 		return
@@ -83,7 +83,7 @@ func (h *clusterHandlers) replyCluster(request *wire.Request, response *kmsg.Des
 	}
 	if _, asked := cluster.Tagged(&body.UnknownTags, cluster.Kafka4Tag); asked && h.may(request, access.Describe, access.Cluster) == nil {
 		report, _ := json.Marshal(h.kafka4.Report(h.logs.All())) // it has only numbers and strings
-		response.UnknownTags.Set(cluster.Kafka4Tag, report)
+		request.AddPrivate(&response.UnknownTags, cluster.Kafka4Tag, report)
 	}
 	request.Reply(response)
 }

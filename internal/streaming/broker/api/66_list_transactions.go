@@ -67,7 +67,7 @@ func (h *transactionHandlers) addClaims(request *wire.Request, question []byte, 
 		return err
 	}
 	answer, err := json.Marshal(claims)
-	response.UnknownTags.Set(txn.ClaimsTag, answer)
+	request.AddPrivate(&response.UnknownTags, txn.ClaimsTag, answer)
 	return err
 }
 

@@ -72,7 +72,7 @@ func (h *clusterHandlers) handleOrder(request *wire.Request, response *kmsg.Desc
 	}
 	reply := func(answer *plan.Answer) {
 		text, _ := json.Marshal(answer) // it has only numbers and strings
-		response.UnknownTags.Set(plan.OrderTag, text)
+		request.AddPrivate(&response.UnknownTags, plan.OrderTag, text)
 		request.Reply(response)
 	}
 	if order.Action == plan.ShowRole { // every client can notice it

@@ -108,7 +108,7 @@ func (h *clusterHandlers) addTrouble(request *wire.Request, response *kmsg.Metad
 		}
 	}
 	if text, err := json.Marshal(trouble); err == nil {
-		response.UnknownTags.Set(journal.TroubleTag, text)
+		request.AddPrivate(&response.UnknownTags, journal.TroubleTag, text)
 	}
 }
 

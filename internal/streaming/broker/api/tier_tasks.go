@@ -36,7 +36,7 @@ func (h *clusterHandlers) handleTierTask(request *wire.Request, response *kmsg.D
 			h.audit(request, nil, "tier "+string(task.Action), "topics", clipped(strings.Join(task.Names, ",")))
 		}
 		answer, _ := json.Marshal(result) // it has only numbers and strings
-		response.UnknownTags.Set(cluster.TierTaskTag, answer)
+		request.AddPrivate(&response.UnknownTags, cluster.TierTaskTag, answer)
 		request.Reply(response)
 	}()
 }
