@@ -111,3 +111,17 @@ func TestRecordsReturnFromJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestTimesOfRecordsInJSON(t *testing.T) {
+	for _, text := range []string{
+		"1970-01-01T00:00:01.5Z", "1970-01-01 00:00:01.500000+00:00", "1970-01-01T00:00:01.500+0000", "1970-01-01 02:00:01.5+02",
+		"1970-01-01 01:00:01,5 +0100", "1970-01-01 00:00:01.5 UTC", "1970-01-01 01:00:01.5 +0100 CET",
+	} {
+		if record, err := parseRecord(`{"value":"","time":"` + text + `"}`); err != nil || record.Timestamp.UnixMilli() != 1500 {
+			t.Errorf("%s: %v, %v", text, record, err)
+		}
+	}
+	if _, err := parseRecord(`{"value":"","time":"1970-01-01 00:00:01"}`); err == nil || !strings.Contains(err.Error(), "the zone") {
+		t.Errorf("without a zone: %v", err)
+	}
+}

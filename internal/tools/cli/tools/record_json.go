@@ -112,9 +112,20 @@ func parseRecord(line string) (*kgo.Record, error) {
 		return nil, errors.New(`its "headers" and "headerList" disagree: remove one of them`)
 	}
 	if shown.Time != "" {
-		record.Timestamp, err = time.Parse(time.RFC3339Nano, shown.Time)
+		record.Timestamp, err = parseRecordTime(shown.Time)
 	}
 	return record, err
+}
+
+// parseRecordTime reads a time as databases and other programs write it. It needs the zone: a guess would move the record by hours.
+func parseRecordTime(text string) (time.Time, error) {
+	iso := strings.Replace(strings.ToUpper(strings.TrimSpace(text)), " ", "T", 1)
+	for _, zone := range []string{"Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " UTC", " -0700 MST"} {
+		if at, err := time.Parse("2006-01-02T15:04:05"+zone, iso); err == nil {
+			return at, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf(`its "time" is %q: write the date, the time and the zone, such as 2026-12-24T18:30:00Z`, text)
 }
 
 // unknownFields returns the names in an object that shownRecord lacks. Like package json, it ignores case.
