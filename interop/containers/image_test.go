@@ -42,6 +42,8 @@ func TestImage(t *testing.T) {
 // testCommands runs scripts that rely on the shell, the users, the folders and the tools of the original images.
 func testCommands(t *testing.T, e *engine) {
 	for name, script := range map[string]string{
+		"a new id for a cluster": `
+			[[ $(kafka-storage random-uuid) =~ ^[A-Za-z0-9_]{22}$ ]]`,
 		"a StatefulSet of the image zookeeper": `
 			[[ zk-1 =~ -([0-9]+)$ ]]
 			chown -R zookeeper:zookeeper $ZOO_DATA_DIR $ZOO_DATA_LOG_DIR

@@ -42,7 +42,6 @@ var capitals = strings.NewReplacer(
 // clients on the same machine.
 var withoutConfiguration = map[string]string{
 	"broker.id": "1", "listeners": "PLAINTEXT://:9092", "advertised.listeners": "PLAINTEXT://localhost:9092",
-	"offsets.topic.replication.factor": "1", "transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1",
 }
 
 func readKafka(environment map[string]string, files fs.FS) (Plan, error) {
@@ -104,6 +103,7 @@ func readApache(environment map[string]string, files fs.FS) (values map[string]s
 	if len(values) == 0 {
 		maps.Copy(values, withoutConfiguration)
 	}
+	addLocalDefaults(values)
 	if isProtected(mounted) && !isProtected(values) {
 		return nil, nil, errors.New(mountedProperties + " has listeners with TLS or a login, and the variables replace them all by PLAINTEXT: " +
 			"set their protocol in KAFKA_LISTENERS (in the Helm chart: security.protocol), or remove them from the file")
@@ -117,6 +117,24 @@ func readApache(environment map[string]string, files fs.FS) (values map[string]s
 		return nil, nil, err
 	}
 	return values, replaced, readSecrets(values, files)
+}
+
+// addLocalDefaults adds those of the image confluent-local to a configuration that names neither ZooKeeper nor controllers.
+// No other image starts with that, and no second broker can join.
+func addLocalDefaults(values map[string]string) {
+	if cmp.Or(values["zookeeper.connect"], values["controller.quorum.voters"], values["controller.quorum.bootstrap.servers"]) != "" {
+		return
+	}
+	defaults := map[string]string{
+		"offsets.topic.replication.factor": "1", "transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1",
+	}
+	if strings.Contains(values["listeners"]+values["advertised.listeners"], "PLAINTEXT_HOST://") {
+		defaults["listener.security.protocol.map"] = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT"
+		defaults["group.initial.rebalance.delay.ms"] = "0"
+	}
+	for key, value := range defaults {
+		values[key] = cmp.Or(values[key], value)
+	}
 }
 
 // shareUsers gives the listener EXTERNAL the PLAIN users of the inner listener, if it has the same protocol and no users
