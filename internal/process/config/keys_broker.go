@@ -339,6 +339,7 @@ var brokerKeys = index([]key{
 	{"understudy.log.scrub.bytes.per.second", Long, "1048576", atLeast(0), readOnly, supported, "How fast old segments are reread in the background to find damage early; 0: not at all."},
 	{"understudy.remote.delete.delay.ms", Long, "86400000", atLeast(0), readOnly, supported, "How long deleted records stay in tiered storage, so that they can be restored."},
 	{"understudy.remote.read.memory.bytes", Long, "268435456", atLeast(1 << 20), readOnly, supported, "The memory for all reads from tiered storage."},
+	{unsignedTokensKey, Bool, "false", nil, readOnly, supported, "Only for tests: OAUTHBEARER without public keys accepts unsigned tokens, so every client can log in as any user."},
 	{"understudy.service.address.command", String, unset, nil, readOnly, supported, "A program that moves a service address in a cloud. It gets two more arguments: take or release, and the address."},
 	{"understudy.service.address.command.timeout.ms", Int, "10000", atLeast(1), readOnly, supported, "How long that program may run."},
 	{"understudy.service.address.listener", String, unset, nil, readOnly, supported, "The listener whose IP address belongs to the cluster. While this broker is down, another one holds the address and refuses its clients. Linux only."},

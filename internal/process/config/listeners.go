@@ -158,7 +158,7 @@ func (s *settings) listenerKeys(b *Broker, protocols map[string]string) {
 		_, declared := protocols[strings.ToUpper(name)]
 		switch {
 		case !found || name == strings.ToLower(name) && hasListener(b.Listeners, strings.ToUpper(name)):
-		case s.isSafeToIgnore(suffix):
+		case s.isSafeToIgnore(suffix), turnsCheckOff(suffix, s.values[key]):
 			s.warnings = append(s.warnings, Warning{key, "", "no effect: " + name + " is not the name of a listener in lower case"})
 		case name != strings.ToLower(name):
 			s.problems.add(key, "[hidden]", "has a name with capital letters, so that Kafka ignores it", "write listener.name."+strings.ToLower(name)+"."+suffix)
@@ -173,6 +173,11 @@ func (s *settings) listenerKeys(b *Broker, protocols map[string]string) {
 // isSafeToIgnore reports whether a listener without its value of a key lets in no more clients than with it.
 func (s *settings) isSafeToIgnore(key string) bool {
 	return strings.HasPrefix(key, "ssl.keystore.") || key == "ssl.key.password" || strings.HasSuffix(key, jaasSuffix) && !s.hasLogins()
+}
+
+// turnsCheckOff reports whether a listener is no safer with this value than with any other.
+func turnsCheckOff(key, value string) bool {
+	return (key == "ssl.endpoint.identification.algorithm" && value == "") || (key == "ssl.client.auth" && value == "none")
 }
 
 func (s *settings) interBroker(b *Broker, protocols map[string]string) {
@@ -192,7 +197,8 @@ func (s *settings) interBroker(b *Broker, protocols map[string]string) {
 		b.TLS[name] = config
 	}
 	if config, used := b.SASL[name]; used {
-		s.require(config.Mechanism != authentication.OAuthBearer || schemeOf(config.OAuth.TokenURL) != "", "sasl.oauthbearer.token.endpoint.url",
+		getsTokens := config.OAuth.Unsigned != nil || schemeOf(config.OAuth.TokenURL) != ""
+		s.require(config.Mechanism != authentication.OAuthBearer || getsTokens, "sasl.oauthbearer.token.endpoint.url",
 			"has no address at which brokers get tokens for each other", "set it to an https address, or to file:/PATH")
 		s.require((config.User != "" || s.loginsUnreadable()) && slices.Contains(config.Enabled, config.Mechanism), "sasl.mechanism.inter.broker.protocol",
 			"brokers cannot log in to each other on listener "+name, "enable the mechanism there, and give username and password in its sasl.jaas.config")

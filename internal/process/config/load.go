@@ -69,6 +69,7 @@ type settings struct {
 	logins   map[string][]jaas.Module // the sections of the JAAS file
 	seats    map[string]string        // the group.N and weight.N lines of an ensemble
 	misspelt map[string]Problem       // unknown keys, by the known one that may be meant
+	noSASL   bool                     // it is a broker, and no listener can have SASL
 }
 
 // err returns the problems. A key that is reported as missing can be there under a misspelt name.
@@ -86,6 +87,8 @@ func (s *settings) err() error {
 // other, which handles families of keys with a common prefix and returns false for unknown keys.
 func newSettings(t table, values map[string]string, strict bool, server string, other func(s *settings, name, value string) bool) *settings {
 	s := &settings{table: t, values: map[string]string{}, misspelt: map[string]Problem{}}
+	protocols := values["listeners"] + values["advertised.listeners"] + values["listener.security.protocol.map"]
+	s.noSASL = server == "Kafka" && !strings.Contains(strings.ToUpper(protocols), "SASL_")
 	for _, name := range sortedKeys(values) {
 		value := strings.TrimSpace(values[name])
 		k := t.byName[name]
@@ -150,10 +153,11 @@ func (s *settings) unknown(name, value string, strict bool) {
 	if near != "" {
 		message += "; did you mean " + near + "?"
 	}
+	idle := s.noSASL && strings.HasPrefix(near, "sasl.")
 	switch {
 	case strict:
 		s.problems.add(name, "", message, "correct or remove it, or start without --strict")
-	case near != "" && s.table.byName[near].support == supported && protects(near) && distance(name, near, 3) < 3:
+	case near != "" && s.table.byName[near].support == supported && protects(near) && !idle && distance(name, near, 3) < 3:
 		s.problems.add(name, "", message, "that one protects the server, which does not start without it; correct the name, or remove the line")
 	default:
 		s.warnings = append(s.warnings, Warning{name, "", message})

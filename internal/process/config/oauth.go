@@ -19,6 +19,8 @@ var oauthKeys = []string{
 	"sasl.oauthbearer.token.endpoint.url",
 }
 
+const unsignedTokensKey = "understudy.sasl.oauthbearer.unsigned.enable"
+
 // oauthOf reads how a listener checks tokens. The options are those of its JAAS text.
 func (s *settings) oauthOf(listener string, options map[string]string) authentication.OAuth {
 	text := func(name string) string {
@@ -29,8 +31,12 @@ func (s *settings) oauthOf(listener string, options map[string]string) authentic
 		return value
 	}
 	address := text("jwks.endpoint.url")
+	if address == "" && strings.EqualFold(s.str(unsignedTokensKey), "true") {
+		s.warnings = append(s.warnings, Warning{unsignedTokensKey, "true", "every client of listener " + listener + " can log in as any user"})
+		return authentication.OAuth{Unsigned: &authentication.Unsigned{Options: options}}
+	}
 	s.require(schemeOf(address) != "", "sasl.oauthbearer.jwks.endpoint.url", "has no address of public keys, so that tokens cannot be checked",
-		"set it to the https address (JWKS) of your authorization server; Kafka's unsigned tokens for development are not accepted")
+		"set it to the https address (JWKS) of your authorization server; in tests, "+unsignedTokensKey+"=true accepts unsigned tokens")
 	return authentication.OAuth{
 		KeysURL: address, Refresh: duration(whole("jwks.endpoint.refresh.ms"), time.Millisecond),
 		Issuer: text("expected.issuer"), Audiences: list(text("expected.audience")), UserClaim: text("sub.claim.name"),

@@ -13,15 +13,18 @@ import (
 // TestDroppedProtection: a setting that protects is enforced, or the broker does not start.
 func TestDroppedProtection(t *testing.T) {
 	for line, want := range map[string]string{
-		"listener.name.PLAINTEXT.ssl.client.auth=required": "has a name with capital letters, so that Kafka ignores it; write listener.name.plaintext.ssl.client.auth",
-		"listener.name.plain.ssl.client.auth=required":     "there is no listener PLAIN; correct the name",
-		"listener.name.ssl.ssl.client.auth=required":       "", // the map has it: it can be turned on later
-		"ssl.client.auht=required":                         "no such key; did you mean ssl.client.auth?; that one protects the server",
-		"super.user=User:a":                                "did you mean super.users?",
-		"sasl.jaas.config=x required;":                     "Kafka ignores it without the prefix listener.name.LISTENER.MECHANISM",
-		"listener.name.sasl.ssl.ssl.client.auth=required":  "write listener.name.sasl_ssl.ssl.client.auth; in a variable, two underscores",
-		"listener.security.protocol.map=A:TLS":             "write PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL after A:",
-		"my.ssl.client.auth.plugin=x":                      "",
+		"listener.name.PLAINTEXT.ssl.client.auth=required":       "has a name with capital letters, so that Kafka ignores it; write listener.name.plaintext.ssl.client.auth",
+		"listener.name.plain.ssl.client.auth=required":           "there is no listener PLAIN; correct the name",
+		"listener.name.ssl.ssl.client.auth=required":             "", // the map has it: it can be turned on later
+		"ssl.client.auht=required":                               "no such key; did you mean ssl.client.auth?; that one protects the server",
+		"super.user=User:a":                                      "did you mean super.users?",
+		"sasl.jaas.config=x required;":                           "Kafka ignores it without the prefix listener.name.LISTENER.MECHANISM",
+		"listener.name.sasl.ssl.ssl.client.auth=required":        "write listener.name.sasl_ssl.ssl.client.auth; in a variable, two underscores",
+		"listener.security.protocol.map=A:TLS":                   "write PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL after A:",
+		"listener.name.plain.ssl.client.auth=none":               "",
+		"listener.name.a.ssl.endpoint.identification.algorithm=": "",
+		"ssl.enabled.mechanisms=PLAIN,SSL":                       "",
+		"my.ssl.client.auth.plugin=x":                            "",
 	} {
 		if _, _, err := ParseBroker(minimal(line), false); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) && want != "" {
 			t.Errorf("%s: %v, want %s", line, err, want)
@@ -226,6 +229,28 @@ func TestClientLogin(t *testing.T) {
 		options, err := ClientLogin(test.text, func(string) string { return test.options })
 		if options["username"] != test.want || (err == nil) != (test.want != "") {
 			t.Errorf("%+v: %v, %v", test, options, err)
+		}
+	}
+}
+
+func TestMisspeltKeyOfAListenerWithSASL(t *testing.T) {
+	_, _, err := ParseBroker(minimal("listeners=PLAINTEXT://h:1,SASL_PLAINTEXT://h:2", "ssl.enabled.mechanisms=PLAIN"), false)
+	if !strings.Contains(fmt.Sprint(err), "that one protects the server") {
+		t.Error(err)
+	}
+}
+
+func TestUnsignedTokensNeedTheirKey(t *testing.T) {
+	lines := []string{"listeners=PLAINTEXT://h:1,SASL_PLAINTEXT://h:2", "sasl.enabled.mechanisms=OAUTHBEARER"}
+	if _, _, err := ParseBroker(minimal(lines...), false); !strings.Contains(fmt.Sprint(err), unsignedTokensKey) {
+		t.Errorf("without the key: %v", err)
+	}
+	for keys, want := range map[string]bool{"": true, "sasl.oauthbearer.jwks.endpoint.url=file:/keys": false} {
+		b, warnings, err := ParseBroker(minimal(append(lines, unsignedTokensKey+"=true", keys)...), false)
+		must.NoError(t, err)
+		accepts, warns := b.SASL["SASL_PLAINTEXT"].OAuth.Unsigned != nil, strings.Contains(fmt.Sprint(warnings), "as any user")
+		if accepts != want || warns != want {
+			t.Errorf("%q: accepts %v, warns %v", keys, accepts, warns)
 		}
 	}
 }

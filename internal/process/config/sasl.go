@@ -56,6 +56,9 @@ func (s *settings) saslOf(listener string) authentication.SASL {
 		if mechanism == config.Mechanism && schemeOf(config.OAuth.TokenURL) == "file" {
 			config.User = cmp.Or(config.User, "the user of "+config.OAuth.TokenURL)
 		}
+		if mechanism == config.Mechanism && mechanism == authentication.OAuthBearer && config.OAuth.Unsigned != nil {
+			config.User = config.OAuth.Unsigned.User()
+		}
 		if mechanism == authentication.GSSAPI {
 			config.Kerberos = s.kerberosOf(key, options)
 			config.Kerberos.Rules = s.kerberosRules(rulesKey, s.ofListener(listener, rulesKey))

@@ -40,6 +40,8 @@ type OAuth struct {
 	// Keys are for the connections to the authorization server. Without any, the system's authorities
 	// are trusted.
 	Keys keystore.Files
+
+	Unsigned *Unsigned // if it is set, nothing else is
 }
 
 // signatures are the accepted algorithms: those with a public key.
@@ -58,6 +60,9 @@ type tokens struct {
 const requestBound = 10 * time.Second
 
 func newTokens(config OAuth, logger *slog.Logger) (*tokens, error) {
+	if config.Unsigned != nil {
+		return &tokens{config: config, own: config.Unsigned}, nil
+	}
 	trust, err := config.Keys.Read()
 	if err != nil {
 		return nil, err
@@ -112,6 +117,9 @@ func (t *tokens) claims(raw string) (claims jwt.Claims, others map[string]any, e
 // check returns the user whom a token names, and when the client needs a new one. Kafka's rules are in
 // ValidatorAccessTokenValidator.
 func (t *tokens) check(raw string) (user string, expires time.Time, err error) {
+	if t.config.Unsigned != nil {
+		return t.config.Unsigned.check(raw)
+	}
 	claims, others, err := t.claims(raw)
 	if err != nil {
 		return "", expires, err
