@@ -101,7 +101,7 @@ func TestListOffsets0NamesSegments(t *testing.T) {
 	must.NoError(t, err)
 	written := time.Now().UnixMilli()
 	c.until("that moment is past", func() bool { return time.Now().UnixMilli() > written })
-	for timestamp, want := range map[int64]string{-2: "[1]", -1: "[4 3 2]", math.MaxInt64: "[4 3 2]", written: "[3 2 1]", -3: "[]"} {
+	for timestamp, want := range map[int64]string{-2: "[1]", -1: "[4 3 2]", math.MaxInt64: "[4 3 2]", written: "[3 2 1]", 1: "[]"} {
 		response, err := c.connect(c.seeds()[0], "").Do(t.Context(), offsetsOfT(0, -1, timestamp))
 		must.NoError(t, err)
 		if got := response.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]; got.ErrorCode != 0 || fmt.Sprint(got.OldStyleOffsets) != want {

@@ -67,8 +67,7 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 			switch {
 			case denied != nil:
 				refused[len(parts)] = denied
-			case part.BySegments: // it has no special timestamps but the two ends
-			case times[part.TP] > 1:
+			case times[part.TP] > 1 && request.Version > 0:
 				refused[len(parts)] = kerr.InvalidRequest
 			case partition.Timestamp < 0 && (!known || request.Version < since), drains && caller != replication.Broker:
 				refused[len(parts)] = kerr.UnsupportedVersion
