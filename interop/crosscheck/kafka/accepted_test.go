@@ -26,6 +26,10 @@ var accepted = []acceptance{
 	{"Documentation of configuration keys", func(_ *sent, d difference) bool {
 		return strings.HasSuffix(d.place(), ".Documentation") && d.candidate != "null"
 	}},
+	{"The keys of a broker", func(_ *sent, d difference) bool {
+		return d.place() == "DescribeConfigs.Resources.Configs" && strings.HasSuffix(d.reference, `only here []"`) &&
+			strings.HasSuffix(d.candidate, `only here [\"cordoned.log.dirs\"]"`)
+	}},
 	{"What is wrong with a refused batch", func(x *sent, d difference) bool {
 		return x.step.key == keyProduce && d.reference == "null" && strings.HasSuffix(d.place(), ".ErrorMessage")
 	}},

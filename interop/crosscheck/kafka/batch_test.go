@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"regexp"
 	"slices"
 	"time"
 
@@ -124,7 +125,10 @@ func (c *comparison) messages(path string, a, b []string) {
 	if common := min(len(a), len(b)); common == 0 || !slices.Equal(a[:common], b[:common]) {
 		c.differ(path, a, b)
 	}
+	c.uneven = c.uneven || slices.ContainsFunc(a, compressedMessage.MatchString)
 }
+
+var compressedMessage = regexp.MustCompile(`^offset \d+, format \d, attributes 0x[^08]`)
 
 // batchSpec is a batch to be produced, right or wrong.
 type batchSpec struct {
