@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"understudy/internal/platform/metric"
+	"understudy/internal/streaming/metadata"
 )
 
 const metricPrefix = "kafka_server_brokertopicmetrics_"
@@ -47,6 +48,13 @@ func (c *counts) add(topic, kind string, bytes int64, err error) {
 			c.values[series{topic, kind + "bytes"}] += bytes
 		}
 	}
+}
+
+// forgetDeleted keeps the counts small on a broker whose metrics are never read.
+func (c *counts) forgetDeleted(image *metadata.Image) {
+	c.Lock()
+	defer c.Unlock()
+	maps.DeleteFunc(c.values, func(s series, _ int64) bool { return s.topic != "" && image.Complete() && image.Topic(s.topic) == nil })
 }
 
 // Metrics returns those of tiered storage. As in Kafka, only leaders report sizes.

@@ -187,6 +187,7 @@ func (t *Tier) Start(createTopic func(done func(error))) {
 			t.noteCreation(err)
 			t.schedule(all)
 			t.scheduleDeletions()
+			t.counts.forgetDeleted(t.Metadata.Image())
 		}
 	})
 }
@@ -260,6 +261,9 @@ func (t *Tier) discover(ctx context.Context) (all []*partition) {
 		delete(t.unclean, log)
 		delete(t.atStart, log)
 	}
+	maps.DeleteFunc(t.atStart, func(log *commitlog.Log, _ bool) bool { // deleted before it was discovered
+		return t.partitions[log] == nil && t.Logs.Get(log.TopicPartition()) != log
+	})
 	return all
 }
 
