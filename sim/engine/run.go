@@ -35,7 +35,8 @@ type Run struct {
 	steps atomic.Int64
 	out   io.Writer // the trace; nil: none
 
-	stepsAtSkip int64 // stepsMax counts from here
+	skippedTo   time.Duration // end counts from here
+	stepsAtSkip int64         // stepsMax counts from here
 
 	only      string // World.Only
 	processes []*Coroutines
@@ -110,7 +111,7 @@ func (r *Run) Step() {
 // Advance runs all events up to a time. It returns earlier if idle, which may be nil, reports that
 // nothing more is going to happen.
 func (r *Run) Advance(until time.Duration, idle func() bool) {
-	for len(r.queue) > 0 && r.queue[0].at <= min(until, r.end) {
+	for len(r.queue) > 0 && r.queue[0].at <= min(until, r.skippedTo+r.end) {
 		if idle != nil && idle() {
 			return
 		}
@@ -119,17 +120,18 @@ func (r *Run) Advance(until time.Duration, idle func() bool) {
 		r.Step()
 		next.do()
 	}
-	if r.end < until {
+	if r.skippedTo+r.end < until {
 		panic(stopped{})
 	}
 	r.now = until
 }
 
 // Skip lets time pass without events, as if all machines slept. The events of that time happen afterwards, in their order.
-// Skipped time does not count towards Options.End.
+// Options.End and the limit of steps begin again.
 func (r *Run) Skip(d time.Duration) {
 	r.Trace("skip", "%v", d)
-	r.now, r.end, r.stepsAtSkip = r.now+d, r.end+d, r.steps.Load()
+	r.now += d
+	r.skippedTo, r.stepsAtSkip = r.now, r.steps.Load()
 }
 
 // Fail ends the run: an invariant is broken. It only returns if World.Only mutes the invariant.

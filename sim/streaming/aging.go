@@ -12,6 +12,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/standby/plan"
+	"understudy/internal/streaming/tiering"
 	"understudy/internal/streaming/txn"
 	"understudy/sim/engine"
 )
@@ -20,7 +21,7 @@ import (
 // rest. To a process, skipped time is a pause after which all its timers are due.
 //
 // Clients come once a week (aging_clients.go), and meet one fault. A month after the last ones, the cluster must be as small as
-// a new one (aging_census.go). The lowest bits of the seed are the traits, so eight seeds in a row have all combinations.
+// a new one (aging_census.go). The lowest bits of the seed are the traits, so 16 seeds in a row have all combinations.
 var Aging = engine.World{Name: "aging", Draw: drawYears, Live: func(r *engine.Run) { newLifetime(r).live() }}
 
 // Traits of a seed.
@@ -28,6 +29,7 @@ const (
 	withRestarts = 1 << iota // otherwise the first processes stay, with all that they have gathered
 	withStandby              // and a drill in each week
 	nearLimits               // see aging_counters.go
+	withTiering              // in both clusters
 )
 
 const (
@@ -100,6 +102,12 @@ func newLifetime(r *engine.Run) *lifetime {
 		ages: true, losesRecords: true, presence: true, brokers: 4, factor: 3, minISR: 2, dirs: 1, segmentBytes: 4000, flushBytes: 3 << 20,
 		silenceTimeout: 600 * time.Millisecond, sessionTimeout: 1500 * time.Millisecond, lagTime: 3 * time.Second,
 	}
+	if r.Seed&withTiering != 0 {
+		c.tier = tierConfig{
+			Config:  tiering.Config{Enabled: true, Interval: awake / 2, FetchWait: 200 * time.Millisecond, Memory: 1 << 20, MetadataPartitions: 1},
+			localMs: day.Milliseconds(), localBytes: -1, totalBytes: -1,
+		}
+	}
 	s := &sites{Run: r, copyTruth: newCopyTruth()}
 	l := &lifetime{sites: s}
 	if r.Seed&withStandby != 0 {
@@ -155,6 +163,9 @@ func (l *lifetime) build() {
 		}
 		w.openAdmin()
 		l.After(0, w.ensemble.tick)
+		if w.config.tier.Enabled {
+			w.createTopic(cluster.RemoteMetadataTopic, 1)
+		}
 	}
 	l.source.createTopic(topic, 2)
 	l.source.createTopic(group.Topic, 1)

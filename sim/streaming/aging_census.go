@@ -2,6 +2,7 @@ package streaming
 
 import (
 	"fmt"
+	"maps"
 	"path"
 	"reflect"
 	"regexp"
@@ -38,7 +39,7 @@ type exemption struct {
 
 func (l *lifetime) exemptions() []exemption {
 	const segments = 12
-	elections := 5 * (len(l.Schedule) + 1)
+	elections, weeks := 5*(len(l.Schedule)+1), l.Counts["visits"]
 	return []exemption{
 		// These histories have a fixed length.
 		{`^znode /understudy/elections$`, inEntries, journal.WavesMax + 1},
@@ -49,12 +50,17 @@ func (l *lifetime) exemptions() []exemption {
 		{`epochHistory\.epochs$`, inEntries, 256},
 		{`/leader-epoch-history$`, inBytes, 25 * 256},
 		{`^registration\.Keeper\.mu\.old$`, inEntries, 16},
+		{`offsetRanges\.ranges$`, inEntries, 256},
 		// A metric has a few labels.
 		{`^metric\..*\.byValue$`, inEntries, 12},
+		{`^tiering\.counts\.values$`, inEntries, 24},
+		// A broker gets some of its connections only with use, and a log some of its small files.
+		{`^connections$`, inEntries, 24},
+		{`^file /logs/t-N$`, inEntries, 10},
 		// The last log that was created, and the last takeover with its topics.
 		{`\.Creating\.Topic$`, inNames, 1},
 		{`/standby(-opened\.json)?$`, inBytes, 500},
-		{`^znode /understudy/standby/topics/guest-N$`, inNames, 1},
+		{`^znode /understudy/standby/topics$`, inNames, 2},
 		// The next append removes the last refused ones.
 		{`\.refused\.first\.tp\.Topic$`, inNames, 1},
 		// Followers abandon their sessions in each skip, and those stay for a day.
@@ -67,6 +73,11 @@ func (l *lifetime) exemptions() []exemption {
 		// As in Kafka, the start of a compacted log never moves, so it keeps each leader epoch that had records.
 		{`epochCache\.entries$`, inEntries, elections},
 		{`^file /logs/__.*/leader-epoch-checkpoint$`, inBytes, 25 * elections},
+		// As in Kafka, __remote_log_metadata keeps all events. Brokers remember each partition in it.
+		{`^file /logs/__remote_log_metadata-N/N\.(log|index|timeindex)$`, inBytes, 5000 * weeks},
+		{`/remote-catalog\.N$`, inBytes, 300 * weeks},
+		{`^feed\.(shard\.(copies|dropped)|interest\.asked)$`, inEntries, weeks + 2},
+		{`\.feed\.shards\.copies\.deleted\.`, inNames, 1},
 	}
 }
 
@@ -76,11 +87,11 @@ func (c census) note(of, unit string, size int) {
 	c[measure{of, unit}] = max(c[measure{of, unit}], size)
 }
 
-func (c census) noteStored(kind, name string, bytes, siblings int) {
+func (c census) noteStored(name string, bytes int, children []string) {
 	name = number.ReplaceAllString(name, "N")
-	c.note(kind+name, inBytes, bytes)
-	c.note(kind+name, inNames, strings.Count(name, guest))
-	c.note(kind+path.Dir(name), inEntries, siblings)
+	c.note(name, inBytes, bytes)
+	c.note(name, inEntries, len(children))
+	c.note(name, inNames, strings.Count(strings.Join(children, " "), guest))
 }
 
 func (l *lifetime) census() census {
@@ -89,8 +100,10 @@ func (l *lifetime) census() census {
 		nodes := map[string]*znode.Imported{}
 		w.ensemble.export("/", nodes)
 		for name, n := range nodes {
-			c.noteStored("znode ", name, len(n.Data), len(nodes[path.Dir(name)].Children))
+			children, _ := w.ensemble.machine.Children(name)
+			c.noteStored("znode "+name, len(n.Data), children)
 		}
+		c.noteStored("the object store", 0, slices.Collect(maps.Keys(w.bucket.Objects())))
 		c.note("sessions", inEntries, w.ensemble.machine.SessionCount())
 		c.noteMemory(w.ensemble.watches)
 		for _, b := range w.brokers {
@@ -126,17 +139,21 @@ func (c census) noteFolder(b *broker, folder string) {
 	if err != nil {
 		panic(err)
 	}
+	var children []string
 	for _, entry := range entries {
+		children = append(children, entry.Name())
 		name := path.Join(folder, entry.Name())
 		info, err := entry.Info()
 		if err != nil {
 			panic(err)
 		}
-		c.noteStored("file ", name, int(info.Size()), len(entries))
 		if entry.IsDir() {
 			c.noteFolder(b, name)
+		} else {
+			c.noteStored("file "+name, int(info.Size()), nil)
 		}
 	}
+	c.noteStored("file "+folder, 0, children)
 }
 
 // noteMemory measures the maps, slices and channels that a process can reach through fields.

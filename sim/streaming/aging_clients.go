@@ -70,8 +70,14 @@ func (v *visit) checkKept() {
 	request.Version, request.SessionEpoch = 12, 0
 	parts := []kmsg.FetchRequestTopicPartition{part}
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: parts}, {Topic: v.name, Partitions: parts}}
-	response, err := v.ask(tpOf(0), request)
-	if err != nil || !bytes.Contains(response.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches, []byte(v.name)) {
+	var batches []byte
+	var err error
+	for len(batches) == 0 && err == nil { // records from the object store come with a later fetch
+		var response kmsg.Response
+		response, err = v.ask(tpOf(0), request)
+		batches = response.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches
+	}
+	if !bytes.Contains(batches, []byte(v.name)) {
 		v.Fail("expired-early", "the record of day %d at offset %d is gone on day %d: %v", v.at/day, v.offset, v.Now()/day, err)
 	}
 	for _, name := range []string{regular, regular + modern, v.name, v.name + modern} {

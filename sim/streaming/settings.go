@@ -2,6 +2,7 @@ package streaming
 
 import (
 	"encoding/binary"
+	"math"
 	"strconv"
 	"time"
 
@@ -121,7 +122,9 @@ func (w *world) topicConfig(topic string) commitlog.LogConfig {
 		config.Delete, config.Compact, config.SegmentMs = false, true, 300
 		config.Compaction.MinDirtyRatio, config.Compaction.DeleteRetentionMs = 0.05, s.deleteRetention.Milliseconds()
 	}
-	if w.config.ages {
+	if w.config.ages && topic == cluster.RemoteMetadataTopic { // it only grows, so the census measures it as one file
+		config.SegmentBytes, config.SegmentMs = math.MaxInt32, math.MaxInt64
+	} else if w.config.ages {
 		config.RetentionMs = keptFor.Milliseconds()
 		config.Compact = topic == group.Topic || topic == txn.Topic
 		config.Delete = !config.Compact

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -47,7 +48,7 @@ type tierConfig struct {
 }
 
 func (c *config) tiers(name string) bool {
-	return c.tier.Enabled && (ofProducers(name) || name == transactional)
+	return c.tier.Enabled && (ofProducers(name) || name == transactional || strings.HasPrefix(name, guest))
 }
 
 func drawTiering(seed uint64, scale float64) (config, []engine.Action) {
