@@ -154,6 +154,7 @@ type FetchRequest struct {
 	LeaderOnly bool
 	// AsStored gives a Client the batches without records, too. A standby needs their sequence numbers.
 	AsStored bool
+	Takeover Takeover // for a Client
 	// NearRack is the consumer's rack if it may be sent to a replica there, otherwise "". Listener
 	// is the one that it uses.
 	NearRack, Listener string
@@ -223,12 +224,8 @@ type EndOffsetPart struct {
 	TP                 cluster.TopicPartition
 	CurrentLeaderEpoch cluster.LeaderEpoch
 	LeaderEpoch        cluster.LeaderEpoch
-	InHistory          bool // see cluster.EpochHistoryTag
-	// Promotion is the first epoch since the cluster was a standby, for a consumer. An earlier one may be the source's.
-	// It ends where the copy ends; otherwise the consumer would read the whole log again.
-	Promotion cluster.LeaderEpoch
-	// Following is set for a consumer of a standby. Whichever epoch it names, the copy ends where the log does.
-	Following bool
+	InHistory          bool     // see cluster.EpochHistoryTag
+	Takeover           Takeover // for a consumer
 }
 
 // EndOffsetResult answers an EndOffsetPart. Epoch and EndOffset are -1 if the leader does not know.

@@ -263,6 +263,8 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 			return kerr.StaleBrokerEpoch
 		}
 	}
+	var foreign bool
+	part.LastFetchedEpoch, foreign = op.request.Takeover.translate(h.log, part.LastFetchedEpoch)
 	v.logStart = h.log.StartOffset()
 	if v.nearReader = op.nearReaderLocked(h, part.FetchOffset); v.nearReader != nil {
 		return nil // the nearer replica checks the rest
@@ -282,6 +284,9 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 		epoch, end := endOf(h.log, part.LastFetchedEpoch)
 		if op.isFollower() && epoch == cluster.NoLeaderEpoch { // the follower has a later epoch: it goes back to what both know
 			epoch, end = h.log.EndOffsetForEpoch(h.log.LatestEpoch())
+		}
+		if foreign { // only its end counts
+			epoch = part.LastFetchedEpoch
 		}
 		diverging, err := partition.Divergence(part.LastFetchedEpoch, part.FetchOffset, comparableFrom, partition.EpochEnd{Epoch: epoch, End: end})
 		if err != nil {

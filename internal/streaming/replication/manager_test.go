@@ -726,10 +726,10 @@ func TestListOffsetsAndEndOffsets(t *testing.T) {
 			t.Errorf("timestamp %d: %+v", timestamp, got)
 		}
 	}
-	if got := m.EndOffsetForLeaderEpoch([]EndOffsetPart{{t0, 1, 0, false, 0}})[0]; got != (EndOffsetResult{nil, 0, 2}) {
+	if got := m.EndOffsetForLeaderEpoch([]EndOffsetPart{{t0, 1, 0, false, Takeover{}}})[0]; got != (EndOffsetResult{nil, 0, 2}) {
 		t.Errorf("end of epoch 0: %+v", got)
 	}
-	if got := m.EndOffsetForLeaderEpoch([]EndOffsetPart{{t0, 5, 0, false, 0}})[0]; !errors.Is(got.Err, kerr.UnknownLeaderEpoch) {
+	if got := m.EndOffsetForLeaderEpoch([]EndOffsetPart{{t0, 5, 0, false, Takeover{}}})[0]; !errors.Is(got.Err, kerr.UnknownLeaderEpoch) {
 		t.Errorf("unknown epoch: %+v", got)
 	}
 	data, next, end, err := m.ReadLocal(t0, 0, 1<<20, nil)

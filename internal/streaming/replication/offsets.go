@@ -241,12 +241,10 @@ func (m *Manager) EndOffsetForLeaderEpoch(parts []EndOffsetPart) []EndOffsetResu
 		if parts[i].InHistory {
 			endOf = h.log.EndOffsetInHistory
 		}
-		results[i].Epoch, results[i].EndOffset = endOf(parts[i].LeaderEpoch)
-		if asked, first := parts[i].LeaderEpoch, parts[i].Promotion; asked >= 0 && parts[i].Following {
-			results[i].Epoch, results[i].EndOffset = asked, h.log.EndOffset()
-		} else if asked >= 0 && asked < first && h.log.LatestEpoch() >= first {
-			results[i].Epoch = asked
-			_, results[i].EndOffset = endOf(first - 1)
+		own, foreign := parts[i].Takeover.translate(h.log, parts[i].LeaderEpoch)
+		results[i].Epoch, results[i].EndOffset = endOf(own)
+		if foreign {
+			results[i].Epoch = parts[i].LeaderEpoch
 		}
 	}
 	return results

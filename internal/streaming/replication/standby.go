@@ -40,3 +40,21 @@ func (m *Manager) SkipTo(log *commitlog.Log, epoch cluster.LeaderEpoch, start cl
 		return h.continueAtEnd(effects)
 	})
 }
+
+// Takeover says which of a consumer's leader epochs may be those of a standby's source. They end where the copy ends;
+// otherwise the consumer would read the whole log again. The zero value has none.
+type Takeover struct {
+	Following bool                // all: the cluster is a standby
+	Promotion cluster.LeaderEpoch // those before this first one since it was a standby
+}
+
+// translate returns an epoch with which the copy ends, if a consumer's may be the source's.
+func (t Takeover) translate(log *commitlog.Log, asked cluster.LeaderEpoch) (own cluster.LeaderEpoch, foreign bool) {
+	switch {
+	case asked >= 0 && t.Following:
+		return log.LatestEpoch(), true
+	case asked >= 0 && asked < t.Promotion:
+		return min(log.LatestEpoch(), t.Promotion-1), true
+	}
+	return asked, false
+}

@@ -42,8 +42,8 @@ func TestAnEpochOfTheSourceEndsWhereTheCopyEnds(t *testing.T) {
 	for _, test := range []struct {
 		asked, promotion cluster.LeaderEpoch
 		end              cluster.Offset
-	}{{0, 0, 1}, {0, 2, 2}, {1, 2, 2}, {2, 2, 3}, {0, 9, 1}} {
-		part := EndOffsetPart{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, LeaderEpoch: test.asked, Promotion: test.promotion}
+	}{{0, 0, 1}, {0, 2, 2}, {1, 2, 2}, {2, 2, 3}, {0, 9, 4}} {
+		part := EndOffsetPart{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, LeaderEpoch: test.asked, Takeover: Takeover{Promotion: test.promotion}}
 		if got := c.brokers[1].manager.EndOffsetForLeaderEpoch([]EndOffsetPart{part})[0]; got != (EndOffsetResult{nil, test.asked, test.end}) {
 			t.Errorf("%+v: %+v", test, got)
 		}

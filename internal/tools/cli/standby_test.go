@@ -294,7 +294,21 @@ func TestAConsumerThatArrivesEarlyKeepsItsPosition(t *testing.T) {
 			t.Errorf("the source's epoch ends with %+v, want offset %d and code %d", got, want, code)
 		}
 	}
+	expectDivergence := func(offset, want int64) { // kafka-python also names its epoch in each fetch
+		t.Helper()
+		topics, err := standby.client.ListTopics(t.Context(), "orders")
+		standby.must(err)
+		request, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+		part.FetchOffset, part.LastFetchedEpoch = offset, 0
+		request.Topics = []kmsg.FetchRequestTopic{{TopicID: topics["orders"].ID, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+		response, err := request.RequestWith(t.Context(), standby.application().SeedBrokers()[0])
+		standby.must(err)
+		if got := response.Topics[0].Partitions[0]; got.ErrorCode != 0 || got.DivergingEpoch.EndOffset != want {
+			t.Errorf("a fetch from offset %d gets %+v, want a divergence at %d", offset, got, want)
+		}
+	}
 	expectEnd(3, 0)
+	expectDivergence(3, -1)
 	for switching := false; !switching; {
 		answer, err := admin.Order(t.Context(), standby.client, &plan.Order{Action: plan.Begin})
 		standby.must(err)
@@ -305,6 +319,8 @@ func TestAConsumerThatArrivesEarlyKeepsItsPosition(t *testing.T) {
 	standby.expect("standby switch", " ok$")
 	standby.write(standby.application(), "orders", "new")
 	expectEnd(4, 0)
+	expectDivergence(4, -1)
+	expectDivergence(5, 4)
 }
 
 func TestStandbyKeepsWhatItsSourceLoses(t *testing.T) {

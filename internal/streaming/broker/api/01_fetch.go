@@ -83,6 +83,9 @@ func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerI
 		fetchRequest.MaxBytes = max(h.quotas.fetchMax(request, fetchRequest.MaxBytes), 1)
 		fetchRequest.MinBytes = min(body.MinBytes, fetchRequest.MaxBytes)
 	}
+	if caller == replication.Client {
+		fetchRequest.Takeover = h.takeover()
+	}
 	if h.config.RackAwareReads && request.Version >= 11 {
 		fetchRequest.NearRack, fetchRequest.Listener = body.Rack, request.Listener
 		f.near = body.Rack != "" && caller.ReadsCommitted()

@@ -21,12 +21,11 @@ func (h *partitionHandlers) offsetForLeaderEpochAPI() api {
 func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 	body := request.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	_, inHistory := cluster.Tagged(&body.UnknownTags, cluster.EpochHistoryTag)
-	var promotion cluster.LeaderEpoch
-	var following bool
+	var takeover replication.Takeover
 	if request.Version < 3 || cluster.BrokerID(body.ReplicaID) == cluster.ConsumerReplica { // brokers use later versions
-		following, promotion = h.standby.Role().IsStandby(), h.standby.Promotion()
+		takeover = h.takeover()
 	}
-	takingOver := following && h.standby.TakingOver()
+	takingOver := takeover.Following && h.standby.TakingOver()
 	var parts []replication.EndOffsetPart
 	for i := range body.Topics {
 		for _, partition := range body.Topics[i].Partitions {
@@ -39,8 +38,7 @@ func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 				CurrentLeaderEpoch: current,
 				LeaderEpoch:        cluster.LeaderEpoch(partition.LeaderEpoch),
 				InHistory:          inHistory,
-				Promotion:          promotion,
-				Following:          following,
+				Takeover:           takeover,
 			})
 		}
 	}

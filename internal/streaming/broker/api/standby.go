@@ -11,6 +11,7 @@ import (
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/refusal"
+	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/streaming/wire"
 )
@@ -22,6 +23,10 @@ type Standby interface {
 	TakingOver() bool
 	Promotion() cluster.LeaderEpoch
 	Perform(order *plan.Order, done func(*plan.Answer))
+}
+
+func (n *node) takeover() replication.Takeover {
+	return replication.Takeover{Following: n.standby.Role().IsStandby(), Promotion: n.standby.Promotion()}
 }
 
 // errStandby refuses changes that would make a cluster differ from its source. admission.ErrClosed refuses records.
