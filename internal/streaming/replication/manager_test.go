@@ -721,7 +721,7 @@ func TestListOffsetsAndEndOffsets(t *testing.T) {
 	c.mustProduce(1, t0, "c")
 	m := c.brokers[1].manager
 	for timestamp, want := range map[int64]cluster.Offset{-1: 3, -2: 0, 0: 0} {
-		got := listOffsets(m, cluster.ConsumerReplica, ReadUncommitted, []ListOffsetsPart{{t0, -1, timestamp}})[0]
+		got := listOffsets(m, cluster.ConsumerReplica, ReadUncommitted, []ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: -1, Timestamp: timestamp}})[0]
 		if got.Err != nil || got.Offset != want {
 			t.Errorf("timestamp %d: %+v", timestamp, got)
 		}

@@ -381,7 +381,7 @@ func TestSearchByTimeWaitsForTheRepair(t *testing.T) {
 	c.restart(1)
 	c.elect(t0, 1, []cluster.BrokerID{1})
 	search := func() ListOffsetsResult {
-		return listOffsets(c.brokers[1].manager, cluster.ConsumerReplica, ReadUncommitted, []ListOffsetsPart{{t0, -1, 0}})[0]
+		return listOffsets(c.brokers[1].manager, cluster.ConsumerReplica, ReadUncommitted, []ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: -1, Timestamp: 0}})[0]
 	}
 	if got := search(); !errors.Is(got.Err, kerr.KafkaStorageError) {
 		t.Fatalf("before the repair: %+v", got)
@@ -400,7 +400,7 @@ func TestReadsLeaveTheExaminationToATask(t *testing.T) {
 			func(results []FetchResult) { done(errors.Is(results[0].Err, kerr.CorruptMessage)) })
 	}
 	search := func(m *Manager, done func(asExpected bool)) {
-		parts := []ListOffsetsPart{{t0, -1, timestampEarliest}, {t0, -1, 0}, {t0, -1, timestampLatest}}
+		parts := []ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: -1, Timestamp: timestampEarliest}, {TP: t0, CurrentLeaderEpoch: -1, Timestamp: 0}, {TP: t0, CurrentLeaderEpoch: -1, Timestamp: timestampLatest}}
 		m.ListOffsets(cluster.ConsumerReplica, ReadUncommitted, parts, func(results []ListOffsetsResult) {
 			done(results[0].Offset == 0 && !errors.Is(results[1].Err, commitlog.ErrWouldWait) && results[2].Offset == 20)
 		})
