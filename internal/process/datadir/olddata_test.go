@@ -125,6 +125,7 @@ func TestOldStandbyOpens(t *testing.T) {
 		{"6b634883", "failed-over", plan.Active, []int64{0, 1, 2, 2_000_000_000}},
 		{"83799751-standby", "failed-over", plan.Active, []int64{0, 1, 2, 2_000_000_000, 2_000_000_001}},
 		{"6a5e2fc4-standby", "failed-over", plan.Active, []int64{0, 1, 2, 3}},
+		{"66571f7a-standby", "following", plan.Following, []int64{0, 1, 2, 3}},
 	} {
 		dir, folder, role := t.TempDir(), old.folder, old.role
 		unpack(t, old.commit, folder, dir)
