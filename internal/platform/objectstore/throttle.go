@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/http"
@@ -53,14 +55,21 @@ func (t *throttle) RoundTrip(request *http.Request) (*http.Response, error) {
 		if min(waited, unserved) > outageAfter || waited > throttleMax {
 			return response, nil
 		}
-		_, _ = io.CopyN(io.Discard, response.Body, 4<<10) // otherwise only the connection is lost
-		_ = response.Body.Close()
+		if err := drain(response.Body); err != nil {
+			return nil, fmt.Errorf("read the store's answer %s: %w", response.Status, err)
+		}
 		select {
 		case <-time.After(pause/2 + rand.N(pause)):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// drain reads and closes the body of a refusal, so that its connection serves the next request.
+func drain(body io.ReadCloser) error {
+	_, err := io.Copy(io.Discard, io.LimitReader(body, 4<<10))
+	return errors.Join(err, body.Close())
 }
 
 // repeatable consumes a request's body, which is at most one part of an object.

@@ -1,10 +1,12 @@
 package objectstore
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 
 	"understudy/internal/checks/must"
@@ -42,5 +44,19 @@ func TestPatientCallsOutlastALimitButNoOutage(t *testing.T) {
 				t.Errorf("%+v: %v, and the last body is %q", test, err, server.body)
 			}
 		})
+	}
+}
+
+type brokenRefusal struct{}
+
+func (brokenRefusal) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusServiceUnavailable, Body: io.NopCloser(iotest.ErrReader(io.ErrClosedPipe))}, nil
+}
+
+func TestARefusalThatBreaksOffIsAnErrorOfTheConnection(t *testing.T) {
+	request, err := http.NewRequestWithContext(Patient(t.Context()), http.MethodGet, "/", nil)
+	must.NoError(t, err)
+	if _, err := (&throttle{next: brokenRefusal{}}).RoundTrip(request); !errors.Is(err, io.ErrClosedPipe) {
+		t.Error(err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"understudy/internal/platform/objectstore"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -89,7 +90,7 @@ func (t *Tier) addDeletion(dir *logdir.Directory, id catalog.Partition) *deletio
 	d := &deletion{id: id, dir: dir, since: t.Runner.Now()}
 	_, d.staleImage = t.Metadata.Image().TopicName(id.TopicID)
 	d.init("delete the remote segments of a deleted topic", t.Logger.With("topicID", id.TopicID.String(), "partition", id.Index),
-		func(ctx context.Context) (bool, error) { return t.sweep(ctx, d) })
+		func(ctx context.Context) (bool, error) { return t.sweep(objectstore.Patient(ctx), d) })
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	earlier := func(other *deletion) bool { return other.path() == d.path() } // the topic was restored in between

@@ -273,7 +273,7 @@ func (t *Tier) newPartition(ctx context.Context, log *commitlog.Log) *partition 
 	patient := objectstore.Patient(p.running)
 	logger := t.Logger.With("topic", p.id.Topic, "partition", p.id.Index)
 	p.copying.init("copy a segment", logger, func(context.Context) (bool, error) { return t.copyNext(p.running, p) })
-	p.expiring.init("delete remote segments", logger, func(context.Context) (bool, error) { return t.expire(p.running, p) })
+	p.expiring.init("delete remote segments", logger, func(context.Context) (bool, error) { return t.expire(patient, p) })
 	p.trimming.init("delete local segments", logger, func(context.Context) (bool, error) { return false, t.trim(p) })
 	p.marking.init("use the store", logger, func(context.Context) (bool, error) {
 		return false, cmp.Or(t.followLowerStart(p), t.keepMarker(p.running, p))
