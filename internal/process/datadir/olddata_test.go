@@ -3,6 +3,7 @@ package datadir_test
 import (
 	"archive/zip"
 	"crypto/tls"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/tools/admin"
 )
@@ -27,7 +29,7 @@ import (
 // consumer group that has read them, and a znode.
 func TestOldDataOpens(t *testing.T) {
 	longtest.Slow(t)
-	for _, commit := range []string{"ad0ddc0", "3930dbd", "4055ab9a", "8dcbe748", "9ca84c3e"} {
+	for _, commit := range []string{"ad0ddc0", "3930dbd", "4055ab9a", "8dcbe748", "9ca84c3e", "83799751"} {
 		t.Run(commit, func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, commit, "start", dir)
@@ -98,6 +100,25 @@ func TestOldLaggingFollowerOpens(t *testing.T) {
 	producer := client(t, kgo.SeedBrokers(start(t, understudy.Config{Data: dir}).Kafka()...))
 	if record, err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "old"}).First(); err != nil || record.Offset != 3 {
 		t.Errorf("the next record is at %d, %v", record.Offset, err)
+	}
+}
+
+// TestOldProofsOfElectionsOpen reads a journal with two handovers after a drain, and a restart that has preserved the log of broker 1.
+func TestOldProofsOfElectionsOpen(t *testing.T) {
+	longtest.Slow(t)
+	dir := t.TempDir()
+	unpack(t, "7b622101", "journal", dir)
+	session, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: start(t, understudy.Config{Data: dir}).ZooKeeper()})
+	must.NoError(t, err)
+	defer session.Close()
+	stored, err := registry.New(session, nil).Journal(t.Context())
+	must.NoError(t, err)
+	var proofs string
+	for _, wave := range stored.Waves {
+		proofs += fmt.Sprint(wave.Changes[0].Drained, wave.Changes[0].Preserved, "; ")
+	}
+	if !strings.HasPrefix(proofs, "true []; true []; false []; false [1]; ") {
+		t.Errorf("the journal has %s", proofs)
 	}
 }
 

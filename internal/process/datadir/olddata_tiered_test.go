@@ -18,7 +18,7 @@ import (
 // the reach in its marker, and a transaction with receipts.
 func TestOldStoresOpen(t *testing.T) {
 	longtest.Slow(t)
-	for _, commit := range []string{"dd14fafa", "7c708a24", "e50c190b"} {
+	for _, commit := range []string{"dd14fafa", "7c708a24", "83799751", "e50c190b"} {
 		t.Run(commit, func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, commit+"-tiered", "tiered", dir)
