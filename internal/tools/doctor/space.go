@@ -41,22 +41,33 @@ func checkSpace(spaces []admin.DirSpace, verdict journal.Verdict) Findings {
 	return found
 }
 
-// checkClocks finds brokers that hold retention back.
+// checkClocks finds brokers that hold retention back, and a coordinator whose clock they overrule.
 func checkClocks(spaces []admin.DirSpace) (found Findings) {
-	named := map[int32]bool{}
+	named, ensembleAhead := map[int32]bool{}, int64(0)
 	for _, s := range spaces {
+		if s.EnsembleAheadSeconds != 0 {
+			ensembleAhead = s.EnsembleAheadSeconds
+		}
 		if s.ClockAheadSeconds == 0 || named[s.Broker] {
 			continue
 		}
 		named[s.Broker] = true
-		offset, side := time.Duration(s.ClockAheadSeconds)*time.Second, "ahead of"
-		if offset < 0 {
-			side = "behind"
-		}
-		found.add(Warning, fmt.Sprintf("The clock of broker %d is %s %s the cluster's, so it deletes nothing by age, and its disks can fill.",
-			s.Broker, roughly(offset.Abs().Round(time.Minute)), side), "Correct its clock. If most brokers are named, correct that of the leading coordinator.")
+		found.add(Warning, fmt.Sprintf("The clock of broker %d is %s the cluster's, so it deletes nothing by age, and its disks can fill.",
+			s.Broker, aheadText(s.ClockAheadSeconds)), "Correct its clock or, if that is right, the leading coordinator's.")
+	}
+	if ensembleAhead != 0 {
+		found.add(Warning, fmt.Sprintf("The clock of the leading coordinator is %s the brokers'. Retention follows theirs.", aheadText(ensembleAhead)),
+			"Correct the clock that is wrong.")
 	}
 	return found
+}
+
+func aheadText(seconds int64) string {
+	amount := roughly((time.Duration(seconds) * time.Second).Abs().Round(time.Minute))
+	if seconds < 0 {
+		return amount + " behind"
+	}
+	return amount + " ahead of"
 }
 
 // checkRepairs finds replicas whose missing or damaged segments wait for room.

@@ -131,4 +131,9 @@ func TestAWrongClockIsNamedOnce(t *testing.T) {
 	if len(found) != 1 || !strings.Contains(found[0].Problem, "broker 2 is 30 days behind") {
 		t.Error(found)
 	}
+	wrong.ClockAheadSeconds, wrong.EnsembleAheadSeconds = 0, 30*secondsPerDay
+	found = checkClocks([]admin.DirSpace{wrong, wrong})
+	if len(found) != 1 || !strings.Contains(found[0].Problem, "coordinator is 30 days ahead") {
+		t.Error(found)
+	}
 }

@@ -42,8 +42,8 @@ type Parts struct {
 	DirFailed  func(dir string) bool
 	Replicas   *replication.Manager
 	TierStatus func(*commitlog.Log) *cluster.TierStatus
-	// ClockOffset is zkmode.Clock.Offset.
-	ClockOffset func(time.Time) time.Duration
+	// ClockOffset is zkmode.Clock.Offsets.
+	ClockOffset func(time.Time) (own, ensemble time.Duration)
 	TierTask    func(cluster.TierTask) cluster.TierResult
 	Fetches     *replication.FetchSessions
 	Controller  *controller.Controller
@@ -105,7 +105,7 @@ type (
 		logs       *commitlog.Manager
 		replicas   *replication.Manager
 		dirFailed  func(dir string) bool
-		clockAhead func(time.Time) time.Duration
+		clockAhead func(time.Time) (own, ensemble time.Duration)
 		tierStatus func(*commitlog.Log) *cluster.TierStatus
 		fetches    *replication.FetchSessions
 		verifier   *leaders.Verifier

@@ -7,12 +7,16 @@ import (
 	"time"
 
 	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
 )
 
 const (
 	clockTolerance = 10 * time.Minute
-	clockRenewal   = 10 * time.Minute // of a reading, while the clock is trusted
+	clockRenewal   = 10 * time.Minute // of a reading, while both clocks are trusted
 	clockRetry     = 5 * time.Second  // otherwise
+	// clockWitnessWait is how long a broker that starts alone waits for another one's clock.
+	clockWitnessWait = time.Hour
 )
 
 // Clock decides whether a broker may delete by age: only while its wall clock is close to the cluster's. The other
@@ -22,69 +26,137 @@ const (
 // that is down stops no retention. The zero value has no reading, and trusts nothing.
 type Clock struct{ last atomic.Pointer[clockReading] }
 
-// clockReading is the cluster's time at a moment of this process.
-type clockReading struct{ cluster, at time.Time }
-
-// readClocks takes the ensemble's time. But its leader can share a machine, and a wrong clock, with this broker. So if
-// both are far ahead of most brokers, the time of those counts.
-func readClocks(at time.Time, ensembleMs int64, othersMs []int64) *clockReading {
-	reading := &clockReading{time.UnixMilli(ensembleMs), at}
-	all := slices.Sorted(slices.Values(append(othersMs, at.UnixMilli())))
-	most := time.UnixMilli(all[len(all)/2])
-	if reading.offset(at) == 0 && at.Sub(most) > clockRenewal+2*clockTolerance {
-		reading.cluster = most
-	}
-	return reading
+// clockReading has what a broker knew at a moment of this process. Only at has a monotonic reading.
+type clockReading struct {
+	at       time.Time
+	ensemble time.Time // the clock of its leader
+	cluster  time.Time // the time that counts
+	steady   time.Time // this broker's clock without the jumps since it was last trusted; zero if it never was
+	lone     bool      // no other broker has told its time
+	waits    bool      // for another broker, because a machine can boot with a wrong clock, and lead the ensemble
 }
 
-func (r *clockReading) offset(now time.Time) time.Duration {
-	if ahead := now.Sub(r.cluster.Add(now.Sub(r.at))); ahead.Abs() > clockTolerance {
+// clockWitnesses are the times that a broker has been told.
+type clockWitnesses struct {
+	ensembleMs int64
+	othersMs   []int64 // of our running brokers, up to clockRenewal old
+	shared     bool    // the cluster has other brokers
+	awaited    bool    // all of them are down, and may start soon
+}
+
+// readClocks takes the ensemble's time, unless other evidence says that its leader has the wrong clock. last may be nil.
+func readClocks(last *clockReading, at time.Time, w clockWitnesses) *clockReading {
+	own := at.Round(0)
+	r := &clockReading{at: at, ensemble: time.UnixMilli(w.ensembleMs), cluster: time.UnixMilli(w.ensembleMs), lone: len(w.othersMs) == 0}
+	proven := last != nil && !last.steady.IsZero()
+	if proven {
+		r.steady = last.steady.Add(at.Sub(last.at))
+	}
+	jumped := proven && farAhead(own, r.steady) != 0
+	all := slices.Sorted(slices.Values(append(w.othersMs, own.UnixMilli())))
+	agreeing, earlier := 0, 0
+	for _, ms := range all {
+		if lead := own.Sub(time.UnixMilli(ms)); lead > clockRenewal+2*clockTolerance {
+			earlier++
+		} else if lead >= -clockTolerance {
+			agreeing++
+		}
+	}
+	steady, confirmed := proven && !jumped, agreeing > 1 && 2*agreeing > len(all)
+	switch {
+	case farAhead(own, r.ensemble) != 0:
+		if (steady && 2*agreeing >= len(all)) || (!proven && confirmed) {
+			r.cluster = own
+		}
+	// The ensemble agrees, but its leader can share this broker's machine.
+	case 2*earlier > len(all), !steady && 2*earlier == len(all):
+		r.cluster = time.UnixMilli(all[earlier-1])
+	case jumped && w.shared && r.lone:
+		r.cluster = r.steady
+	case !proven && w.awaited && r.lone:
+		r.waits = true
+	}
+	if r.trusts(at) {
+		r.steady = own
+	}
+	return r
+}
+
+// farAhead returns the difference of two clocks, or 0 if it is tolerable.
+func farAhead(clock, other time.Time) time.Duration {
+	if ahead := clock.Sub(other); ahead.Abs() > clockTolerance {
 		return ahead
 	}
 	return 0
 }
 
+func (r *clockReading) offset(now time.Time) time.Duration {
+	return farAhead(now, r.cluster.Add(now.Sub(r.at)))
+}
+
+func (r *clockReading) trusts(now time.Time) bool { return !r.waits && r.offset(now) == 0 }
+
 // Trusted reports whether a time that this process has just read may decide about a deletion.
 func (c *Clock) Trusted(now time.Time) bool {
 	last := c.last.Load()
-	return last != nil && last.offset(now) == 0
+	return last != nil && last.trusts(now)
 }
 
-// Offset returns how far a clock that is known to be wrong is ahead, or 0.
-func (c *Clock) Offset(now time.Time) time.Duration {
+// Offsets returns how far the broker's clock and the ensemble's are ahead; 0 for one that is not known to be wrong.
+func (c *Clock) Offsets(now time.Time) (own, ensemble time.Duration) {
 	if last := c.last.Load(); last != nil {
-		return last.offset(now)
+		return last.offset(now), farAhead(last.ensemble, last.cluster)
 	}
-	return 0
+	return 0, 0
 }
 
 // Run renews the reading until ctx ends.
 func (c *Clock) Run(ctx context.Context, b *Broker) {
-	for wasTrusted := true; ctx.Err() == nil; background.Sleep(ctx, b.Runner, clockRetry) {
-		err := c.maybeRenew(ctx, b)
+	b.Metadata.Await(ctx, b.Runner, (*metadata.Image).Complete)
+	began := b.Runner.Now()
+	for warned := false; ctx.Err() == nil; background.Sleep(ctx, b.Runner, clockRetry) {
+		err := c.maybeRenew(ctx, b, b.Runner.Now().Sub(began) < clockWitnessWait)
 		now := b.Runner.Now()
-		trusted := c.Trusted(now)
-		switch {
-		case trusted == wasTrusted, ctx.Err() != nil:
-		case trusted:
+		ahead, _ := c.Offsets(now)
+		switch trusted := c.Trusted(now); {
+		case ctx.Err() != nil:
+		case trusted && warned:
+			warned = false
 			b.Logger.Info("the cluster confirms this broker's clock again")
-		default:
+		case !trusted && !warned && (ahead != 0 || err != nil || now.Sub(began) > time.Minute):
+			warned = true
 			b.Logger.Warn("the cluster does not confirm this broker's clock, so the broker deletes nothing by age; "+
-				"check the clocks of brokers and coordinators", "ahead", c.Offset(now).Round(time.Second), "error", err)
+				"check the clocks of brokers and coordinators, and that other brokers run", "ahead", ahead.Round(time.Second), "error", err)
 		}
-		wasTrusted = trusted
 	}
 }
 
-func (c *Clock) maybeRenew(ctx context.Context, b *Broker) error {
-	now := b.Runner.Now()
-	// By the wall clock, so that the other brokers learn of a correction.
-	if c.Trusted(now) && now.Round(0).Sub(c.last.Load().at).Abs() < clockRenewal {
-		return nil
+func (c *Clock) maybeRenew(ctx context.Context, b *Broker, young bool) (err error) {
+	now, last, image := b.Runner.Now(), c.last.Load(), b.Metadata.Image()
+	othersRun := len(image.Brokers()) > 1
+	if _, ensembleAhead := c.Offsets(now); c.Trusted(now) && ensembleAhead == 0 {
+		expectsOthers := young && last.lone && othersRun
+		// By the wall clock, so that the other brokers learn of a correction.
+		if !expectsOthers && now.Round(0).Sub(last.at).Abs() < clockRenewal {
+			return nil
+		}
 	}
-	ensembleMs, othersMs, err := b.Registry.ExchangeClocks(ctx, b.ID, now.UnixMilli())
+	w := clockWitnesses{shared: othersRun || othersHaveReplicas(image, b.ID)}
+	w.awaited = young && w.shared && !othersRun
+	w.ensembleMs, w.othersMs, err = b.Registry.ExchangeClocks(ctx, b.ID, now.UnixMilli())
 	if err == nil {
-		c.last.Store(readClocks(b.Runner.Now(), ensembleMs, othersMs))
+		c.last.Store(readClocks(last, b.Runner.Now(), w))
 	}
 	return err
+}
+
+func othersHaveReplicas(image *metadata.Image, self cluster.BrokerID) bool {
+	for topic := range image.Topics() {
+		for _, p := range topic.Partitions {
+			if p != nil && slices.ContainsFunc(p.Replicas, func(id cluster.BrokerID) bool { return id != self }) {
+				return true
+			}
+		}
+	}
+	return false
 }
