@@ -79,6 +79,19 @@ const lostFilesRemedy = "If other brokers have the partition, stop this broker, 
 const gapRemedy = "If no replica has a segment from the middle of a log, consumers skip its records. Start the brokers of all " +
 	"replicas: the leader may wait for their answers."
 
+// missingListed returns the names of the segments that a folder must have, and that are gone or empty.
+func missingListed(folder string) (names []string) {
+	for _, path := range commitlog.ListedFiles(vfs.OS(), folder) {
+		if info, err := os.Stat(path); err == nil && info.Size() > 0 {
+			continue
+		}
+		if slices.Contains(commitlog.ListedFiles(vfs.OS(), folder), path) { // a running broker changes the list first
+			names = append(names, filepath.Base(path))
+		}
+	}
+	return names
+}
+
 // hasFiles reports whether a folder has files that match one of the patterns.
 func hasFiles(folder string, patterns ...string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
@@ -114,7 +127,7 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 		if denied.within(folder) {
 			continue
 		}
-		log := logs[folder]
+		log, before := logs[folder], len(found)
 		if _, err := strconv.Atoi(folder[strings.LastIndexByte(folder, '-')+1:]); err == nil { // not -delete, -future or -stray
 			switch from, next := commitlog.LostBeginning(vfs.OS(), folder, cluster.Offset(starts[folder])); {
 			case from >= next:
@@ -136,6 +149,10 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 			case clean || !hasFiles(folder, "offset-gaps", "0*.deleted", "*.swap"): // a cleaner can be ahead of its checkpoint
 				found.add(Warning, lacks+". Unless the topic is or was compacted, a segment is missing.", lostFilesRemedy+" "+gapRemedy)
 			}
+		}
+		if missing := missingListed(folder); len(missing) > 0 && len(found) == before {
+			found.add(Critical, fmt.Sprintf("%s lacks segments that its list names: %s.", folder, admin.Some(missing)),
+				"Start the broker, or restart it: it copies them from other replicas, or reads them from tiered storage. "+gapRemedy)
 		}
 	}
 	for _, folder := range slices.Sorted(maps.Keys(flushed)) {
