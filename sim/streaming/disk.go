@@ -119,11 +119,9 @@ func (b *broker) damage(rng *rand.Rand) {
 	}
 }
 
-// mayLose reports whether a file is a segment whose loss a start notices. A tiered log may begin with any segment.
+// mayLose reports whether a file is a segment whose loss a start notices.
 func (b *broker) mayLose(name string) bool {
-	folder := path.Base(path.Dir(name))
-	at := slices.Index(commitlog.ListedFiles(b.disk, path.Dir(name)), name)
-	return at > 0 || (at == 0 && !b.w.config.tiers(folder[:strings.LastIndex(folder, "-")]))
+	return slices.Contains(commitlog.ListedFiles(b.disk, path.Dir(name)), name)
 }
 
 func (b *broker) deleteSegment(name string) {

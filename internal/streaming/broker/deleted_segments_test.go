@@ -35,7 +35,7 @@ func TestConsumersReadOnWhileTheReplicaWithTheOldestSegmentIsDown(t *testing.T) 
 	if got := consume(t, c.client(kgo.ConsumeTopics("t")), 3); got[0].Offset != 1 {
 		t.Errorf("the first record has offset %d", got[0].Offset)
 	}
-	c.until("the log names the loss", func() bool { return strings.Contains(c.log.String(), "from=0 start=1 down=[2]") })
+	c.until("the log names the loss", func() bool { return strings.Contains(c.log.String(), "from=0 next=1 down=[2]") })
 }
 
 func TestALossOnFewerThanMinInsyncReplicasIsNotGivenUp(t *testing.T) {
@@ -154,7 +154,7 @@ func TestConsumersGetWhatAnyReplicaHasOfMissingSegments(t *testing.T) {
 						named = append(named, int64(loss.From))
 					}
 				}
-				if !slices.Equal(got, test.want) || len(got)+len(named) != 6 {
+				if !slices.Equal(got, test.want) || len(named) != len(brokers)*(6-len(got)) {
 					t.Errorf("offsets %v, and losses at %v", got, named)
 				}
 			})
@@ -162,22 +162,66 @@ func TestConsumersGetWhatAnyReplicaHasOfMissingSegments(t *testing.T) {
 	}
 }
 
-func TestAMissingSegmentIsReadFromTheStore(t *testing.T) {
-	c := newTieredCluster(t, 1, 1, nil)
-	c.set("local.retention.ms", "-2")
-	c.set("local.retention.bytes", "-2")
-	c.until("the setting", func() bool {
-		config := c.log(1, 0).Config()
-		return config.LocalRetentionMs == config.RetentionMs && config.LocalRetentionBytes < 0
-	})
-	c.produce(0, 0, 20)
-	c.until("the copies", func() bool {
-		has := c.log(1, 0).Repairer().StoreMayHave
-		return !has(commitlog.Damage{Next: 21}) && has(commitlog.Damage{Next: 15})
-	})
-	c.shutdown(1)
-	must.NoError(t, os.Remove(filepath.Join(c.dir, "1", "log", "t-0", fmt.Sprintf("%020d.log", 5))))
-	c.start(1)
-	c.reconnect()
-	c.expect(0, 20)
+// Segments have five records. The store has those below 10.
+func TestMissingSegmentsOfATieredLog(t *testing.T) {
+	for name, test := range map[string]struct {
+		deleted [][]int // for each broker
+		trimmed bool    // the copied segments have left the disks
+		lost    bool    // the offsets 10 to 14
+	}{
+		"copied":                   {deleted: [][]int{{5}}},
+		"copied and the first":     {deleted: [][]int{{0}, {0, 5}}},
+		"the first local one":      {deleted: [][]int{{10}, {}}, trimmed: true},
+		"the other's first":        {deleted: [][]int{{}, {10}}, trimmed: true},
+		"the only first local one": {deleted: [][]int{{10}}, trimmed: true, lost: true},
+		"copied ones and the next": {deleted: [][]int{{0, 5, 10}}, lost: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newTieredCluster(t, len(test.deleted), 1, nil)
+			c.set("local.retention.ms", "-2")
+			for id := range c.brokers {
+				c.until("the setting", func() bool { return c.log(id, 0) != nil && c.log(id, 0).Config().LocalRetentionMs > 1 })
+			}
+			c.produce(0, 0, 11)
+			c.until("the copies", func() bool {
+				has := c.log(1, 0).Repairer().StoreMayHave
+				return !has(commitlog.Damage{Next: 11}) && has(commitlog.Damage{Next: 10})
+			})
+			if test.trimmed {
+				c.set("local.retention.bytes", "1")
+				c.awaitLocalStart(0, 10)
+			}
+			for _, b := range c.brokers {
+				b.tier.Close()
+			}
+			c.produce(0, 11, 20)
+			for i, bases := range test.deleted {
+				c.shutdown(i + 1)
+				for _, base := range bases {
+					must.NoError(t, os.Remove(filepath.Join(c.dir, fmt.Sprint(i+1), "log", "t-0", fmt.Sprintf("%020d.log", base))))
+				}
+			}
+			for i := range test.deleted {
+				c.start(i + 1)
+			}
+			for id, b := range c.brokers {
+				c.until("the repair", func() bool { return len(b.logs.Damaged()) == 0 })
+				if losses := c.log(id, 0).Losses(); (len(losses) > 0) != test.lost {
+					t.Errorf("broker %d has given up %v", id, losses)
+				}
+			}
+			var want, got []int64
+			for offset := range int64(20) {
+				if !test.lost || offset/5 != 2 {
+					want = append(want, offset)
+				}
+			}
+			for _, r := range consume(t, c.client(kgo.ConsumeTopics("t")), len(want)) {
+				got = append(got, r.Offset)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("offsets %v", got)
+			}
+		})
+	}
 }

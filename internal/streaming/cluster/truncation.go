@@ -37,5 +37,6 @@ type Truncation struct {
 	DoubtfulPath string `json:"doubtful_path,omitempty"`
 	// Obstacle says why the replica cannot make the copy. It then still has the records, and does not follow its leader.
 	Obstacle string `json:"obstacle,omitempty"`
-	Remote   bool   `json:"remote,omitempty"` // the records were only in tiered storage
+	Remote   bool   `json:"remote,omitempty"`   // the records were only in tiered storage
+	GivenUp  bool   `json:"given_up,omitempty"` // their files were missing, and no running replica had them
 }

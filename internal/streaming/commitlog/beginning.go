@@ -90,22 +90,24 @@ func (l *loader) guessList(segments []*segment, clean bool, start cluster.Offset
 	return segmentList{{base, unknownSize}}
 }
 
-// IsLostBeginning reports whether a damage is an empty segment at the start of the log.
+// IsLostBeginning reports whether a damage is an empty segment at the start of a log that is not tiered.
 func (r Repairer) IsLostBeginning(damage Damage) bool {
-	return damage.To == 0 && damage.First <= r.log.StartOffset()
+	return damage.To == 0 && damage.First <= r.log.StartOffset() && r.log.writer.filesShowStart()
 }
 
-// SkipLostBeginning lets the log start at a later offset, because no live replica has the records before it. Truncations lists them.
+// SkipLostBeginning lets the log start at a later offset, because no replica has the records before it. Truncations lists them.
 func (r Repairer) SkipLostBeginning(below cluster.Offset) error {
 	l := r.log
 	from := l.StartOffset()
 	if from >= below {
 		return nil
 	}
+	if err := r.NoteLosses(cluster.Loss{From: from, Next: below}); err != nil {
+		return err
+	}
 	if err := l.AdvanceStart(below); err != nil {
 		return err
 	}
-	r.NoteLoss(from, below)
 	l.location.dir().Logger.Error("no replica has the first records; the log starts after them", "topic", l.location.tp.Topic,
 		"partition", l.location.tp.Partition, "from", from, "start", below)
 	return nil

@@ -39,6 +39,9 @@ func (c *checker) readEpochs() error {
 		if err != nil {
 			return err
 		}
+		for _, d := range s.integrity.damages() { // also one at the segment's end
+			end = max(end, d.Next)
+		}
 	}
 	for _, entry := range known {
 		if entry.start == c.published.end && entry.epoch > read.latest() { // it has no batch yet

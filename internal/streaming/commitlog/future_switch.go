@@ -131,9 +131,7 @@ func (f *future) publish(old *logdir.Directory, now view) {
 		s.markDeleted()
 	}
 	l.writer.namesSynced, l.writer.movedEnd = true, now.end
-	l.removed.Lock()
-	l.removed.listed = false
-	l.removed.Unlock()
+	l.removed.listAgain()
 	f.dir.HighWatermarkMoved.Store(true) // it may have, since the checkpoint was copied
 	old.LogCount.Add(-1)
 	l.future.Store(nil)

@@ -10,7 +10,7 @@ import (
 
 // If a segment's file was cut short or deleted, readers would skip its records. If it was the first, the log would start
 // later, and its followers would delete their copies. So a start compares the files with the segmentList, and puts an
-// empty segment in the place of missing ones. What a segment lacks is a hole: a Damage without bytes, at its end.
+// empty segment in the place of missing ones. What a segment lacks is a hole: a Damage at its end.
 //
 // A log that another program has written last has no list. There, beginning.go finds a hole at the start, and checkEnd
 // the others, unless the log is compacted.
@@ -18,13 +18,13 @@ import (
 var errHole = errors.New("records are missing before the next segment: a file was cut short or deleted")
 
 // IsHole reports whether the records are missing, rather than wrong.
-func (d Damage) IsHole() bool { return d.From == d.To }
+func (d Damage) IsHole() bool { return d.From == d.To || errors.Is(d.Cause, errHole) }
 
 // addPlaceholders completes the recovered segments, and sets fullSize where records are missing. It returns the segments
 // and the recovery point. A log that lacks its last segments only ends earlier: see LostTail.
 func (l *loader) addPlaceholders(segments []*segment, clean bool, start, recoveryPoint cluster.Offset) ([]*segment, cluster.Offset, error) {
 	list := l.location.listed
-	if list == nil {
+	if list == nil && !l.mayHaveRemote() {
 		list = l.guessList(segments, clean, start)
 	}
 	for _, listed := range list {
@@ -44,15 +44,15 @@ func (l *loader) addPlaceholders(segments []*segment, clean bool, start, recover
 	return segments, recoveryPoint, nil
 }
 
-// needsPlaceholder reports whether nothing else accounts for a missing segment: not tiered storage, not the hole before
-// it, and not another replica's file that an operator has put there.
+// needsPlaceholder reports whether nothing else accounts for a missing segment: not the hole before it, and not another
+// replica's file that an operator has put there.
 func (l *loader) needsPlaceholder(before []*segment, base cluster.Offset) bool {
 	if len(before) == 0 {
-		return !l.mayHaveRemote()
+		return true
 	}
 	previous := before[len(before)-1]
 	if previous.fullSize.Load() > 0 {
-		return false
+		return l.mayHaveRemote() // the store may have only one of the two
 	}
 	end, err := previous.endAt(previous.length())
 	return err != nil || end <= base // its first reader finds the cause of an error
@@ -113,11 +113,6 @@ func (r Repairer) StoreMayHave(hole Damage) bool {
 	return r.log.Config().Tiered && (below == nil || hole.Next <= *below)
 }
 
-// NoteLoss adds offsets that no replica has returned to Truncations.
-func (r Repairer) NoteLoss(from, next cluster.Offset) {
-	r.log.removed.add(Truncation{From: from, End: next, Committed: next, TimeMs: r.log.location.nowMs()})
-}
-
 // mustReachNext reports whether the i-th segment must end where the next one begins.
 func (c *checker) mustReachNext(now view, i int) bool {
 	contiguous := c.location.configured.Load() && !c.compacted()
@@ -144,8 +139,14 @@ func (c *checker) checkEnd(now view, i int) error {
 // addMissingEnd adds the hole between a segment and the next one, unless other gaps show that the log was compacted.
 func (v *segmentScan) addMissingEnd(s *segment, next cluster.Offset) {
 	n := len(v.damaged)
-	compacted := n == 0 && v.gaps(s.base) && s.fullSize.Load() == 0
-	if compacted || (n > 0 && v.damaged[n-1].To == v.limit) {
+	short := s.fullSize.Load() > 0
+	if n > 0 && v.damaged[n-1].To == v.limit {
+		if short { // it was cut within a batch
+			v.damaged[n-1].Cause = errHole
+		}
+		return
+	}
+	if n == 0 && v.gaps(s.base) && !short {
 		return
 	}
 	if end := v.endBefore(len(v.batches), s.base); end < next {

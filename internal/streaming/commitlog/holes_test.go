@@ -21,7 +21,7 @@ func TestAHoleBetweenSegmentsIsFoundAndRepaired(t *testing.T) {
 	must.NoError(t, m.Close(true))
 	must.NoError(t, mem.Remove(l.location.filePath(segmentListName))) // as after Apache's broker
 	other := openLog(t, openManager(t, testConfig(mem.Clone(), testDir)), movedConfig())
-	read := func(from cluster.Offset) ([]byte, cluster.Offset, error) {
+	read := func(from, _ cluster.Offset) ([]byte, cluster.Offset, error) {
 		slice, err := other.Read(from, 700, other.EndOffset(), true)
 		if err != nil {
 			return nil, 0, err
@@ -62,7 +62,7 @@ func TestAHoleBetweenSegmentsIsFoundAndRepaired(t *testing.T) {
 			if err := l.Repairer().Repair(damages[0], nil); !errors.Is(err, ErrOtherBatches) {
 				t.Fatalf("%s: %v", name, err)
 			}
-			if err := l.Repairer().RepairShortened(damages[0], math.MaxInt64, read); err != nil || !slices.Equal(allValues(t, l), want) || l.Compacted() {
+			if err := l.Repairer().RepairSegment(damages[0], math.MaxInt64, read); err != nil || !slices.Equal(allValues(t, l), want) || l.Compacted() {
 				t.Errorf("%s, %s: after the repair: %v", name, finder, err)
 			}
 		}
@@ -126,8 +126,8 @@ func loseBeginning(t *testing.T, config LogConfig, listed bool) {
 	}
 	m = openManager(t, testConfig(mem, testDir))
 	l = openLog(t, m, config)
-	nothingLeft := func(cluster.Offset) ([]byte, cluster.Offset, error) { return nil, l.EndOffset(), nil }
-	must.NoError(t, errors.Join(l.Repairer().RepairShortened(l.Damages()[0], math.MaxInt64, nothingLeft), m.Close(true)))
+	nothingLeft := func(_, _ cluster.Offset) ([]byte, cluster.Offset, error) { return nil, l.EndOffset(), nil }
+	must.NoError(t, errors.Join(l.Repairer().RepairSegment(l.Damages()[0], math.MaxInt64, nothingLeft), m.Close(true)))
 	if found := openLog(t, openManager(t, testConfig(mem, testDir)), config).Damages(); len(found) > 0 {
 		t.Errorf("after a repair from a compacted copy: %v", found)
 	}

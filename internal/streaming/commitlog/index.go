@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"sort"
 	"sync"
 
@@ -95,8 +96,8 @@ func (e *entryFile) readFile(files *fileCache, into []byte, i int) error {
 	}
 	defer files.release(&e.file)
 	if n, err := file.ReadAt(into, int64(i)*int64(e.width)); n < len(into) {
-		if err == nil || errors.Is(err, io.EOF) {
-			err = io.ErrUnexpectedEOF
+		if err == nil || errors.Is(err, io.EOF) { // it was deleted by hand: an examination of the segment makes it again
+			err = &CorruptionError{Path: filepath.Join(e.file.dir, offsetName(e.file.base, logSuffix)), Cause: io.ErrUnexpectedEOF}
 		}
 		return fmt.Errorf("read %s: %w", e.file.path(), err)
 	}

@@ -160,7 +160,7 @@ func (c *checker) readPublished(from cluster.Offset, maxBytes int, upTo cluster.
 			return nil, err
 		}
 		reader := segmentReader{checker: c, segment: s, content: s, following: now.segments[i:], limit: limit, end: now.endOf(i), generation: generation}
-		if err := reader.avoidDamage(from); err != nil {
+		if err := reader.avoidDamage(max(from, s.base)); err != nil { // from may be in a gap before s
 			return nil, err
 		}
 		if limit == 0 {

@@ -21,8 +21,8 @@ var ErrMayDiverge = errors.New("the batches are not known to be committed")
 
 // Copy reads another replica's batches from an offset on. committed is the offset below which that
 // replica knows the records to be committed. Copy returns no batches if compaction has removed all
-// of them.
-type Copy func(from cluster.Offset) (batches []byte, committed cluster.Offset, err error)
+// of them. Those from end on are not used.
+type Copy func(from, end cluster.Offset) (batches []byte, committed cluster.Offset, err error)
 
 // Repairer replaces the damaged batches of a log, which Log.Damages lists, with another replica's.
 type Repairer struct {
@@ -132,8 +132,8 @@ func (c *checker) latestEpochBefore(offset cluster.Offset) cluster.LeaderEpoch {
 //
 // Copying only the damaged batches is not enough. One of them may have been a tombstone that the
 // other replica has removed, with the records that it deleted. These records would reappear here.
-// So up to the active segment, which no cleaner changes, the whole log must come from one replica.
-// Below agreed, both logs must be known to have the same history.
+// So up to the active segment, which no cleaner changes, the whole log must come from one replica, or from
+// compaction.Merge. Below agreed, both logs must be known to have the same history.
 func (r Repairer) RepairCompacted(agreed cluster.Offset, read Copy) error {
 	l := r.log
 	damages := l.Damages()
@@ -149,32 +149,33 @@ func (r Repairer) RepairCompacted(agreed cluster.Offset, read Copy) error {
 
 // Shortened reports whether a damage reaches the end of a closed segment. Its file may then have lost its end, so
 // that the original batches have another length.
-func (r Repairer) Shortened(damage Damage) bool { return r.shortened(damage) != nil }
-
-func (r Repairer) shortened(damage Damage) []ClosedSegment {
+func (r Repairer) Shortened(damage Damage) bool {
 	now := r.log.published.view()
 	at := now.floor(damage.First)
-	if s := now.segments[at]; s != now.active() && s.log.path() == damage.Path && damage.To == now.limit(at) {
-		return []ClosedSegment{{Base: s.base, Next: now.endOf(at), Size: now.limit(at), log: r.log, segment: s}}
-	}
-	return nil
+	s := now.segments[at]
+	return s != now.active() && s.log.path() == damage.Path && damage.To == now.limit(at)
 }
 
-// RepairShortened replaces the segment of such a damage with another replica's batches, in a log that is not
-// compacted. Below agreed, both logs must be known to have the same history.
-func (r Repairer) RepairShortened(damage Damage, agreed cluster.Offset, read Copy) error {
-	if err := r.log.Flush(); err != nil { // a replacement must be below the recovery point
+// Cleaned reports whether the replicas of the log are or were compacted, each at its own times.
+func (r Repairer) Cleaned() bool {
+	config := r.log.Config()
+	_, cleaned := r.log.location.dir().CleanedOffsets.Get(r.log.location.tp)
+	return config.Compact || (cleaned && !config.Tiered)
+}
+
+// RepairSegment replaces the segment of a damage with a copy. Below agreed, the log and the copy must be known to have the
+// same history.
+func (r Repairer) RepairSegment(damage Damage, agreed cluster.Offset, read Copy) error {
+	old, err := r.closeDamaged()
+	old = slices.DeleteFunc(old, func(s ClosedSegment) bool { return s.segment.log.path() != damage.Path })
+	if len(old) == 0 { // without an error, it was deleted or moved since the damage was found
 		return err
-	}
-	old := r.shortened(damage)
-	if old == nil {
-		return nil // deleted, moved or repaired since the damage was found
 	}
 	if err := r.replace(old, old[0].segment.integrity.damages(), agreed, read); err != nil {
 		return err
 	}
 	// The copy's transaction index lacks what began in earlier segments.
-	_, err := r.log.examiner.auditAll(r.log.LocalStartOffset(), old[0].Next)
+	_, err = r.log.examiner.auditAll(r.log.LocalStartOffset(), old[0].Next)
 	return err
 }
 
@@ -250,7 +251,7 @@ func (r Repairer) copyInto(replacement *Replacement, end cluster.Offset, read Co
 	latest := l.checker.latestEpochBefore(end)
 	l.writer.Unlock()
 	for next := max(l.LocalStartOffset(), replacement.old[0].Base); next < end; {
-		data, committed, err := read(next)
+		data, committed, err := read(next, end)
 		if err != nil {
 			return err
 		}

@@ -28,7 +28,7 @@ func (r Repairer) checkRoom(old []ClosedSegment, read Copy) error {
 	}
 	size := int64(0)
 	for next := max(r.log.LocalStartOffset(), old[0].Base); next < end; {
-		data, _, err := read(next)
+		data, _, err := read(next, end)
 		if _, whole := WholeBatches(data); err != nil || whole == 0 {
 			return err
 		}

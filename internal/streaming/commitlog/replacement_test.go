@@ -295,7 +295,7 @@ func TestRepairFromADifferentlyCleanedReplica(t *testing.T) {
 	segments, err := cleanableSegments(source)
 	must.NoError(t, err)
 	must.NoError(t, replaceSegments(source, segments, func(batch record.Batch) bool { return batch.BaseOffset()%3 != 0 }))
-	read := func(from cluster.Offset) ([]byte, cluster.Offset, error) {
+	read := func(from, _ cluster.Offset) ([]byte, cluster.Offset, error) {
 		slice, err := source.Read(from, 300, source.EndOffset(), true)
 		if err != nil {
 			return nil, 0, err
@@ -320,8 +320,8 @@ func TestRepairFromADifferentlyCleanedReplica(t *testing.T) {
 		if err := l.Repairer().RepairCompacted(l.published.active().base-1, read); !errors.Is(err, ErrMayDiverge) {
 			t.Errorf("segment %d: with a record that may not be committed: %v", i, err)
 		}
-		later := func(from cluster.Offset) ([]byte, cluster.Offset, error) {
-			data, committed, err := read(from)
+		later := func(from, end cluster.Offset) ([]byte, cluster.Offset, error) {
+			data, committed, err := read(from, end)
 			record.Batch(data).SetLeaderEpoch(l.LatestEpoch() + 1)
 			return data, committed, err
 		}

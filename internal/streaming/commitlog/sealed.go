@@ -150,6 +150,10 @@ func (l *Log) snapshotAt(base cluster.Offset) ([]byte, error) {
 		break
 	}
 	for i, s := range now.segments[first:now.floor(base)] {
+		if below := l.copiedBelow.Load(); s.fullSize.Load() > 0 && below != nil && now.endOf(first+i) <= *below {
+			table.Clear() // no repair need come, and the hole may have ended any transaction
+			continue
+		}
 		if err := l.awaitsRepair(s, now.endOf(first+i)); err != nil { // the damage may hide a marker
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"fmt"
 	"math/rand"
 	"slices"
@@ -109,7 +110,7 @@ func TestTheListNeverSaysTooMuch(t *testing.T) {
 func TestAnInterruptedRepairForgetsNoHole(t *testing.T) {
 	whole, random := vfs.NewMem(), rand.New(rand.NewSource(1))
 	_, source := listedLog(t, whole)
-	read := func(from cluster.Offset) ([]byte, cluster.Offset, error) {
+	read := func(from, _ cluster.Offset) ([]byte, cluster.Offset, error) {
 		slice, err := source.Read(from, 1000, 10, true)
 		must.NoError(t, err)
 		defer slice.Close()
@@ -169,5 +170,59 @@ func TestADamagedListIsMadeAgain(t *testing.T) {
 		if len(m.Damaged()) > 0 || !slices.Equal(content(t, disk, path), right) {
 			t.Errorf("byte %d: damage is reported, or the list differs", i)
 		}
+	}
+}
+
+func TestAReadFromAGapDoesNotPassTheHoleAfterIt(t *testing.T) {
+	mem := vfs.NewMem()
+	m, l := listedLog(t, mem)
+	closed, err := cleanableSegments(l)
+	must.NoError(t, err)
+	emptied, err := newReplacement(l, closed[1:2])
+	must.NoError(t, err)
+	must.NoError(t, errors.Join(emptied.Commit(), m.Close(true), mem.Remove(l.location.filePath(offsetName(4, logSuffix)))))
+	l = openLog(t, steppedCleaner(t, mem, newClock(someTime)), smallSegments())
+	if _, err := l.Read(2, 1000, 10, true); !errors.Is(err, errHole) {
+		t.Errorf("the read returns %v", err)
+	}
+}
+
+func TestALossIsKnownUntilTheLogStartsAfterIt(t *testing.T) {
+	mem, loss := vfs.NewMem(), cluster.Loss{From: 2, Next: 4}
+	_, l := listedLog(t, mem)
+	must.NoError(t, l.Repairer().NoteLosses(loss))
+	_, err := mem.Stat(l.location.filePath("given-up-86400000000-2-4")) // a stored format
+	must.NoError(t, err)
+	m := steppedCleaner(t, mem.Crash(nil), newClock(someTime+30*dayMs))
+	l = openLog(t, m, smallSegments())
+	must.NoError(t, l.Repairer().NoteLosses(loss))
+	m.RunRetention()
+	if !slices.Equal(l.Losses(), []cluster.Loss{loss}) {
+		t.Errorf("after a month: %v", l.Losses())
+	}
+	must.NoError(t, l.AdvanceStart(loss.Next))
+	m.RunRetention()
+	if left := l.Truncations(); len(left) > 0 {
+		t.Errorf("before the start: %v", left)
+	}
+}
+
+func TestFilesThatAreDeletedUnderARunningLogLeaveAHole(t *testing.T) {
+	mem := vfs.NewMem()
+	m := openManager(t, testConfig(mem, testDir))
+	l := openLog(t, m, movedConfig())
+	grow(t, l, 40, "v")
+	must.NoError(t, m.Close(true))
+	m = openManager(t, testConfig(mem, testDir))
+	l = openLog(t, m, movedConfig())
+	want, segments := allValues(t, l), l.published.view().segments
+	m.files.closeIdle()
+	for _, suffix := range segmentSuffixes {
+		must.NoError(t, mem.RemoveAll(l.location.filePath(offsetName(segments[1].base, suffix))))
+	}
+	values, refused := readAround(t, l)
+	found := l.Damages()
+	if len(found) != 1 || !found[0].IsHole() || found[0].Next != segments[2].base || !slices.Equal(values, without(want, refused)) {
+		t.Errorf("%d values, refused %v, damages %v", len(values), refused, found)
 	}
 }

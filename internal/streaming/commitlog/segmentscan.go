@@ -51,7 +51,9 @@ func (c *checker) scanSegmentWith(s *segment, limit int64, end cluster.Offset, e
 				return nil, err
 			}
 			next, resyncErr := resync(reader, position+1, expected, end)
-			if resyncErr != nil {
+			if errors.Is(resyncErr, errTorn) { // the file has become shorter since the start
+				next, err = limit, errHole
+			} else if resyncErr != nil {
 				return nil, resyncErr
 			}
 			out.damaged = append(out.damaged, Damage{Path: s.log.path(), From: position, To: next, Cause: cause(err)})

@@ -34,6 +34,7 @@ type Truncation struct {
 	Committed cluster.Offset // the replica knew that the records below it were committed
 	Unproven  bool           // nothing shows that the records were not committed
 	Remote    bool           // they are in tiered storage, so there is no folder
+	GivenUp   bool           // their files were missing: see losses.go
 	TimeMs    int64
 	Path      string // of the folder; "" if there is none
 	Obstacle  string // why the copy cannot be made; the log then still has the records
@@ -92,25 +93,37 @@ func (l *Log) SetOnlyCopy(only bool) { l.removed.onlyCopy.Store(only) }
 
 // load is called with the entries of the folder at the start. It saves most logs another listing.
 func (r *truncations) load(entries []fs.DirEntry) {
-	r.listed = !slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return strings.HasPrefix(entry.Name(), "truncated-") })
+	r.listed = !slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
+		return strings.HasPrefix(entry.Name(), "truncated-") || strings.HasPrefix(entry.Name(), "given-up-")
+	})
 }
 
-// deleteDoubtfulCopies deletes the old folders that are not Permanent.
+func (r *truncations) listAgain() {
+	r.Lock()
+	defer r.Unlock()
+	r.listed = false
+}
+
+// deleteDoubtfulCopies deletes the old folders that are not Permanent, and the old notes of losses before the log start.
 func (l *Log) deleteDoubtfulCopies(nowMs int64) error {
 	for _, t := range l.Truncations() {
-		if t.Path == "" || t.Permanent() || nowMs-t.TimeMs < doubtfulCopyLife.Milliseconds() {
+		path, needed := t.Path, t.Permanent()
+		if t.GivenUp {
+			path, needed = l.location.filePath(lossName(t)), t.End > l.StartOffset()
+		}
+		if path == "" || needed || nowMs-t.TimeMs < doubtfulCopyLife.Milliseconds() {
 			continue
 		}
 		l.maintenance.Lock() // after a deletion of the log, the path may be another log's
 		err := l.Failed()
 		if err == nil {
-			err = l.location.files.fs.RemoveAll(t.Path)
+			err = l.location.files.fs.RemoveAll(path)
 		}
 		l.maintenance.Unlock()
 		if err != nil {
 			return err
 		}
-		l.removed.add(t)
+		l.removed.listAgain()
 	}
 	return nil
 }
@@ -125,6 +138,8 @@ func (l *Log) Truncations() []Truncation {
 		r.listed, r.kept = err == nil, nil
 		for _, entry := range entries {
 			if t, ok := parseTruncation(l.location.filePath(entry.Name())); ok {
+				r.kept = append(r.kept, t)
+			} else if t, ok := parseLoss(entry.Name()); ok {
 				r.kept = append(r.kept, t)
 			}
 		}

@@ -100,6 +100,21 @@ func (p Partition) Produce(ctx context.Context, batch []byte, timeout time.Durat
 
 // Offset returns the offset of a timestamp. With Earliest, our leaders also tell a follower their log's history.
 func (p Partition) Offset(ctx context.Context, timestamp int64) (cluster.Offset, cluster.LogTail, error) {
+	offset, tags, err := p.listOffset(ctx, timestamp)
+	return offset, cluster.LogTailIn(&tags), err
+}
+
+// Losses returns the records that the replica has given up. Apache's brokers and our earlier versions name none.
+func (p Partition) Losses(ctx context.Context) ([]cluster.Loss, error) {
+	p.Replica = cluster.DebugReplica
+	_, tags, err := p.listOffset(ctx, cluster.LossesTimestamp)
+	if errors.Is(err, kerr.UnsupportedVersion) {
+		return nil, nil
+	}
+	return cluster.LossesIn(&tags), err
+}
+
+func (p Partition) listOffset(ctx context.Context, timestamp int64) (cluster.Offset, kmsg.Tags, error) {
 	part := kmsg.NewListOffsetsRequestTopicPartition()
 	part.Partition, part.CurrentLeaderEpoch, part.Timestamp = p.TP.Partition, int32(p.Epoch), timestamp
 	answer, err := p.Ask(ctx, &kmsg.ListOffsetsRequest{
@@ -107,14 +122,14 @@ func (p Partition) Offset(ctx context.Context, timestamp int64) (cluster.Offset,
 		Topics: []kmsg.ListOffsetsRequestTopic{{Topic: p.TP.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{part}}},
 	})
 	if err != nil {
-		return cluster.NoOffset, cluster.LogTail{}, err
+		return cluster.NoOffset, kmsg.Tags{}, err
 	}
 	topics := answer.(*kmsg.ListOffsetsResponse).Topics
 	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
-		return cluster.NoOffset, cluster.LogTail{}, errOtherPartition
+		return cluster.NoOffset, kmsg.Tags{}, errOtherPartition
 	}
 	got := &topics[0].Partitions[0]
-	return cluster.Offset(got.Offset), cluster.LogTailIn(&got.UnknownTags), kerr.ErrorForCode(got.ErrorCode)
+	return cluster.Offset(got.Offset), got.UnknownTags, kerr.ErrorForCode(got.ErrorCode)
 }
 
 // EndOfEpoch returns the leader's latest epoch that is not after this one, and where it ends. For inHistory, see

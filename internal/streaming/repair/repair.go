@@ -4,10 +4,9 @@
 // like a consumer, from any replica, and so gets only committed batches. It replaces none that may be
 // of another history: see State.agreed.
 //
-// Replicas of a compacted topic can differ, because each broker cleans its own log. If no replica
-// has the damaged batches as they were, the repairer copies the whole log up to the active segment.
-// A closed segment that has lost its end is copied whole, and so are missing ones.
-// Such a copy waits until the disk can spare the room.
+// If no replica has the damaged batches as they were, or a segment is missing or has lost its end, a salvage writes
+// the segment again. Replicas of a compacted topic differ, because each broker cleans its own log, so there it writes
+// all closed segments. It waits until the disk can spare the room.
 package repair
 
 import (
@@ -21,7 +20,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/platform/queue"
@@ -47,7 +45,7 @@ type Config struct {
 	Connect   Connect
 	Logger    *slog.Logger
 	Now       func() time.Time
-	// ReplicaWait is how long a leader without its first records waits for a replica that is not alive; 0: without a limit.
+	// ReplicaWait is how long a leader with a hole waits for a replica that is not alive; 0: without a limit.
 	ReplicaWait time.Duration
 }
 
@@ -187,10 +185,7 @@ func (r *Repairer) noteFailure(log *commitlog.Log, damage commitlog.Damage, trie
 	}
 }
 
-var (
-	errNoSource    = errors.New("no other replica is alive")
-	errNoWholeCopy = errors.New("no running replica has all the records")
-)
+var errNoSource = errors.New("no other replica is alive")
 
 // agreed returns up to which offset the log has the same history as the committed records of other
 // replicas, and the leader epoch in which they must be for that. For a follower, these are the records that
@@ -216,57 +211,31 @@ func (r *Repairer) repair(ctx context.Context, log *commitlog.Log, replica Repli
 		return commitlog.ErrMayDiverge
 	}
 	other := peers.Partition{TP: log.TopicPartition(), Epoch: epoch}
-	salvageable := state.Leads && damage.IsHole() && !repairer.IsLostBeginning(damage)
-	if salvageable && !log.Config().Compact {
-		return r.salvage(ctx, log, state, other, damage, tried)
-	}
-	err := r.copy(ctx, state, other, func(source peers.Partition) error {
-		data, err := readDamaged(ctx, source, log, damage)
-		if err != nil {
+	if !damage.IsHole() {
+		err := r.copy(ctx, r.sources(state, tried.absent), other, func(source peers.Partition) error {
+			data, err := readDamaged(ctx, source, log, damage)
+			if err != nil {
+				return err
+			}
+			return repairer.Repair(damage, data)
+		})
+		mayDiffer := log.Compacted() || repairer.Shortened(damage)
+		if !mayDiffer || !errors.Is(err, commitlog.ErrOtherBatches) {
 			return err
 		}
-		return repairer.Repair(damage, data)
-	})
-	if errors.Is(err, commitlog.ErrOtherBatches) && (log.Compacted() || repairer.Shortened(damage)) {
-		err = r.copy(ctx, state, other, func(source peers.Partition) error {
-			read := func(from cluster.Offset) ([]byte, cluster.Offset, error) { return source.Fetch(ctx, from, fetchBytes) }
-			if log.Compacted() {
-				return repairer.RepairCompacted(agreed, read)
-			}
-			return repairer.RepairShortened(damage, agreed, read)
-		})
 	}
-	if salvageable && errors.Is(err, errNoWholeCopy) {
-		return r.salvage(ctx, log, state, other, damage, tried)
-	}
-	if err != nil && state.Leads && repairer.IsLostBeginning(damage) {
-		before := log.StartOffset()
-		if why := r.giveUpBeginning(ctx, log, replica.RepairState(), other, damage, tried); why != nil {
-			return errors.Join(err, why)
-		}
-		if log.StartOffset() == before && errors.Is(err, errNoWholeCopy) { // the replica with the beginning has a later hole
-			return r.salvage(ctx, log, state, other, damage, tried)
-		}
-		if log.StartOffset() >= damage.Next { // otherwise the next attempt copies the rest
-			err = nil
-		}
-	}
-	return err
+	return r.salvage(ctx, &salvage{log: log, repairer: repairer, state: state}, other, damage, tried)
 }
 
 // copy calls from with one replica at a time, until it succeeds.
-func (r *Repairer) copy(ctx context.Context, state State, other peers.Partition, from func(peers.Partition) error) error {
-	failures, allLack := errNoSource, true
-	for _, id := range r.sources(state) {
+func (r *Repairer) copy(ctx context.Context, sources []cluster.BrokerID, other peers.Partition, from func(peers.Partition) error) error {
+	failures := errNoSource
+	for _, id := range sources {
 		err := r.visit(ctx, id, other, from)
-		if err == nil || errors.As(err, new(*commitlog.NoRoomError)) {
-			return err
+		if err == nil {
+			return nil
 		}
 		failures = errors.Join(failures, fmt.Errorf("broker %d: %w", id, err))
-		allLack = allLack && errors.Is(err, kerr.OffsetOutOfRange)
-	}
-	if allLack {
-		return errors.Join(errNoWholeCopy, failures)
 	}
 	return failures
 }
@@ -283,10 +252,10 @@ func (r *Repairer) visit(ctx context.Context, id cluster.BrokerID, other peers.P
 }
 
 // sources returns the live brokers with another replica, the leader first.
-func (r *Repairer) sources(state State) (sources []cluster.BrokerID) {
+func (r *Repairer) sources(state State, absent []cluster.BrokerID) (sources []cluster.BrokerID) {
 	for _, id := range state.Replicas {
 		switch {
-		case id == r.Self || !r.Alive(id):
+		case id == r.Self || slices.Contains(absent, id):
 		case id == state.Leader:
 			sources = slices.Insert(sources, 0, id)
 		default:

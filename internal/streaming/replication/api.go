@@ -217,6 +217,7 @@ type ListOffsetsResult struct {
 	OwnFolder   bool             // the same
 	CleanStop   bool             // the same
 	Before      []cluster.Offset // the highest first
+	Losses      []cluster.Loss   // for a repair
 }
 
 // EndOffsetPart asks for the end offset of an epoch in the leader's log.

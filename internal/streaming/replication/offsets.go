@@ -148,11 +148,14 @@ func (m *Manager) ReadEach(count, limit int, read func(i int, mayWait bool) erro
 func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *ListOffsetsPart, ticket *commitlog.Ticket, mayWait bool, until time.Time) ListOffsetsResult {
 	none := ListOffsetsResult{Timestamp: -1, Offset: cluster.NoOffset, LeaderEpoch: cluster.NoLeaderEpoch}
 	failed := func(err error) ListOffsetsResult { none.Err = err; return none }
-	if part.Timestamp == cluster.EpochBeginTimestamp {
-		if replica != cluster.DebugReplica {
-			return failed(kerr.UnsupportedVersion)
-		}
+	switch private := part.Timestamp == cluster.EpochBeginTimestamp || part.Timestamp == cluster.LossesTimestamp; {
+	case private && replica != cluster.DebugReplica:
+		return failed(kerr.UnsupportedVersion)
+	case part.Timestamp == cluster.EpochBeginTimestamp:
 		return m.epochBegin(part.TP)
+	case part.Timestamp == cluster.LossesTimestamp:
+		none.Losses, none.Err = m.losses(part.TP, mayWait)
+		return none
 	}
 	h, err := m.leaderAccess(part.TP, part.CurrentLeaderEpoch)
 	if errors.Is(err, errNotLeader) && replica == cluster.DebugReplica && part.Timestamp == timestampLatest {

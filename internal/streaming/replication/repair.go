@@ -29,6 +29,18 @@ func (m *Manager) newRepairer() *repair.Repairer {
 // RoomForRepair returns the bytes for which the repair of a log waits, or 0.
 func (m *Manager) RoomForRepair(log *commitlog.Log) int64 { return m.repairer.RoomNeeded(log) }
 
+// losses returns the records that a replica has given up, whatever its role.
+func (m *Manager) losses(tp cluster.TopicPartition, mayWait bool) ([]cluster.Loss, error) {
+	if !mayWait {
+		return nil, commitlog.ErrWouldWait
+	}
+	h, err := m.usable(tp)
+	if err != nil {
+		return nil, err
+	}
+	return h.log.Losses(), nil
+}
+
 // RepairState implements repair.Replica.
 func (h *hosted) RepairState() repair.State {
 	d := h.describe()

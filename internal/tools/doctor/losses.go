@@ -140,6 +140,11 @@ func checkTruncations(s *admin.ClusterState) Findings {
 					"Tiered storage keeps them until their retention ends, in the objects from before that time whose names begin with "+
 						"these offsets. Download those that end with .log. Without compression and encryption, kafka-dump-log reads them.")
 			case s.At.Sub(at) > journal.Recent:
+			case t.GivenUp:
+				lost(fmt.Sprintf("Acknowledged records of %s are lost: broker %d gave up %s at %s, because their files were missing, "+
+					"and no running replica had them.", name, f.Broker, offsetsText(t), admin.TimeText(at)),
+					"A replica that was down then may still have them: let it lead, and read them. Otherwise let the producers send them again. "+
+						"If the topic was compacted under another program, the gap may be its cleaner's work.")
 			case t.From < t.Committed:
 				lost(fmt.Sprintf("Acknowledged records of %s are or may be lost: broker %d began to lead at %s without %s.",
 					name, f.Broker, admin.TimeText(at), offsetsText(t)),

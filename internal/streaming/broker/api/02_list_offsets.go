@@ -31,7 +31,7 @@ const (
 // timestampVersions has the first version that supports each special timestamp.
 var timestampVersions = map[int64]int16{
 	latestTimestamp: 0, -2: 0, maxTimestamp: 7, earliestLocal: 8, latestTieredTimestamp: 9,
-	cluster.EpochBeginTimestamp: 7, cluster.DrainTimestamp: 7,
+	cluster.EpochBeginTimestamp: 7, cluster.DrainTimestamp: 7, cluster.LossesTimestamp: 7,
 }
 
 func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
@@ -111,6 +111,9 @@ func (h *partitionHandlers) listedOffset(
 	}
 	if result.LogStart > 0 {
 		request.AddPrivate(&answer.UnknownTags, cluster.LogStartTag, cluster.EncodeLogStart(result.LogStart))
+	}
+	if len(result.Losses) > 0 {
+		request.AddPrivate(&answer.UnknownTags, cluster.LossesTag, cluster.EncodeLosses(result.Losses))
 	}
 	if result.CleanStop {
 		request.AddPrivate(&answer.UnknownTags, cluster.CleanStopTag, nil)

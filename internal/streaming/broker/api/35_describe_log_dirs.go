@@ -142,7 +142,9 @@ func (h *partitionHandlers) addStrays(request *wire.Request, answer *kmsg.Descri
 func encodeTruncations(log *commitlog.Log) []byte {
 	var all []cluster.Truncation
 	for _, t := range log.Truncations() {
-		one := cluster.Truncation{From: t.From, End: t.End, Committed: t.Committed, TimeMs: t.TimeMs, Path: t.Path, Obstacle: t.Obstacle, Remote: t.Remote}
+		one := cluster.Truncation{
+			From: t.From, End: t.End, Committed: t.Committed, TimeMs: t.TimeMs, Path: t.Path, Obstacle: t.Obstacle, Remote: t.Remote, GivenUp: t.GivenUp,
+		}
 		if !t.Permanent() {
 			one.Path, one.DoubtfulPath = "", t.Path
 		}
