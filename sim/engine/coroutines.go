@@ -57,6 +57,9 @@ func (c *Coroutines) Go(run func()) {
 // Count returns how many loops have not ended.
 func (c *Coroutines) Count() int { return len(c.loops) }
 
+// Running reports whether one of the loops has control.
+func (c *Coroutines) Running() bool { return c.now != nil }
+
 // At calls a function, which must not wait, at a time or later.
 func (c *Coroutines) At(at time.Time, do func()) { c.alarm(at, do) }
 

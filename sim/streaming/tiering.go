@@ -98,9 +98,9 @@ const (
 
 var errStore = errors.New("service unavailable")
 
-// callStore is the store's hook. A loop of the broker that takes a step calls it.
+// callStore is the store's hook. A loop of the broker that takes a step calls it, or of one that its repair asks.
 func (w *world) callStore(ctx context.Context, op storetest.Op, key string) (fault storetest.Fault) {
-	b := w.brokers[slices.IndexFunc(w.brokers, func(b *broker) bool { return b.inStep })]
+	b := w.brokers[slices.IndexFunc(w.brokers, func(b *broker) bool { return b.loops != nil && b.loops.Running() })]
 	has := func(fault int) bool { return w.Now() < w.bucket.until && w.bucket.fault == fault }
 	wait := func(most time.Duration) bool { return b.loops.Wait(ctx, b.clock().Add(w.Between(most/10, most))) }
 	if wait(5*time.Millisecond) && has(storeIsSlow) {
