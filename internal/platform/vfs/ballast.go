@@ -55,7 +55,7 @@ func (b *Ballast) resizeLocked(size int64) error {
 	}
 	if size < held {
 		err = file.Truncate(size)
-	} else if err = allocate(file, held, size); err != nil {
+	} else if err = watch(file, func() error { return allocate(file, held, size) }); err != nil {
 		_ = file.Truncate(held) // if this fails, too, the ballast is larger than it seems
 	}
 	if err == nil {

@@ -19,7 +19,7 @@ func Cached(file File, from, to int64) bool {
 	if err != nil {
 		return false
 	}
-	defer func() { _ = unix.Munmap(mapped) }()
+	defer func() { _ = unix.Munmap(mapped) }() // it fails only for what is no mapping
 	pages := make([]byte, (len(mapped)+page-1)/page)
 	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), uintptr(len(mapped)), uintptr(unsafe.Pointer(&pages[0])))
 	return errno == 0 && !slices.ContainsFunc(pages, func(state byte) bool { return state&1 == 0 })

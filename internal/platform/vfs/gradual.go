@@ -30,7 +30,8 @@ const WritebackBytes = 4 * stepBytes
 // system reports it only once.
 func WriteBack(file File, from, to int64) (reached int64, err error) {
 	reached = min(from+WritebackBytes, to)
-	if err = writeRange(file, from, reached); errors.Is(err, errors.ErrUnsupported) {
+	err = watch(file, func() error { return writeRange(file, from, reached) })
+	if errors.Is(err, errors.ErrUnsupported) {
 		return to, file.Sync()
 	}
 	return reached, final(err)

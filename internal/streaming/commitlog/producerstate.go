@@ -41,7 +41,6 @@ func (l *Log) Producers() *Producers { return &l.producers }
 func (ps *Producers) List() []producers.State {
 	ps.writing.Lock()
 	defer ps.writing.Unlock()
-	defer ps.location.dir().Computing.Begin().Add(-1)
 	return ps.table.List()
 }
 
@@ -113,9 +112,7 @@ func (ps *Producers) load(end cluster.Offset) error {
 		if newest <= end {
 			data, err := vfs.ReadFile(ps.location.files.fs, ps.location.filePath(offsetName(newest, snapshotSuffix)))
 			if err == nil {
-				computing := ps.location.dir().Computing.Begin()
 				err = ps.table.Restore(data, ps.location.nowMs())
-				computing.Add(-1)
 			}
 			if err == nil {
 				from = max(from, newest)
@@ -247,7 +244,6 @@ func (ps *Producers) collect(earlier *producers.Earlier) error {
 
 // snapshot encodes the producers' current state.
 func (ps *Producers) snapshot() []byte {
-	defer ps.location.dir().Computing.Begin().Add(-1)
 	ps.sinceSnapshot = 0
 	return ps.table.Snapshot()
 }

@@ -86,19 +86,17 @@ func (m *Manager) MoveLog(tp cluster.TopicPartition, directory string) error {
 const backgroundGrace = 600
 
 // LongestWrite returns the log directory with the oldest write in progress, and for how many calls that has lasted.
+// A write is no older than the oldest system call: waits for a processor, or in a line that moves, do not count.
 func (m *Manager) LongestWrite() (directory string, calls int) {
 	m.disks.mu.Lock()
 	defer m.disks.mu.Unlock()
 	for _, d := range m.disks.all {
-		if m.computesIn(d.directory) {
-			d.NoteProgress()
-			d.syncs.NoteProgress()
-		}
 		if age := max(d.Tick(), d.syncs.Tick()); age > 0 && age >= calls {
 			directory, calls = d.directory, age
 		}
 	}
 	if logs := m.config.Logs; logs != nil {
+		calls = min(calls, logs.Directories().Calls.Tick())
 		if directory == anyDirectory {
 			var paths []string
 			for d := range logs.Directories().Usable {
@@ -113,13 +111,4 @@ func (m *Manager) LongestWrite() (directory string, calls int) {
 		}
 	}
 	return directory, calls
-}
-
-// computesIn reports whether writes to a directory may have waited for a processor since the last call, not for the disk.
-func (m *Manager) computesIn(directory string) bool {
-	if m.config.Logs == nil {
-		return false
-	}
-	d := m.config.Logs.Directories().Find(directory)
-	return d != nil && d.Computing.Tick() > 0
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 )
@@ -113,21 +114,33 @@ func TestAnFsyncThatProducersAwaitIsFound(t *testing.T) {
 	})
 }
 
-func TestALongComputationIsNoHungDisk(t *testing.T) {
+func TestOnlyALongSystemCallIsAHungDisk(t *testing.T) {
 	b := newTestCluster(t, 1, nil).brokers[1]
-	ageAfter := func(calls int) (age int) {
-		for range calls {
+	calls := &b.logs.Directories().Calls
+	must.NoError(t, b.logs.Close(false)) // so that it makes no calls itself
+	defer b.manager.disks.of(b.dir).Begin().Add(-1)
+	ageAfter := func(ticks int) (age int) {
+		for range ticks {
 			_, age = b.manager.LongestWrite()
 		}
 		return age
 	}
-	defer b.manager.disks.of(b.dir).Begin().Add(-1)
-	computing := b.logs.Directories().Find(b.dir).Computing.Begin()
 	if age := ageAfter(20); age != 0 {
-		t.Errorf("during the computation, the write has the age %d", age)
+		t.Errorf("a write that computes has the age %d", age)
 	}
-	computing.Add(-1)
-	if age := ageAfter(10); age != 10 {
-		t.Errorf("ten calls after it, the write has the age %d", age)
+	slow := calls.Begin()
+	for range 20 {
+		if age := ageAfter(2); age > 1 {
+			t.Fatalf("a write behind many short calls has the age %d", age)
+		}
+		slow.Add(-1)
+		slow = calls.Begin()
+	}
+	ageAfter(1)
+	defer calls.Begin().Add(-1)
+	ageAfter(5)
+	slow.Add(-1)
+	if age := ageAfter(6); age != 10 {
+		t.Errorf("a call has hung for 10 ticks, and the write has the age %d", age)
 	}
 }

@@ -41,8 +41,11 @@ func (s *Stepped) Sync() {
 
 // BeginWrite counts a write to a directory as lasting until the returned function is called.
 func (s *Stepped) BeginWrite(directory string) (end func()) {
-	writing := s.disks.of(directory).Begin()
-	return func() { writing.Add(-1) }
+	writing, call := s.disks.of(directory).Begin(), s.config.Logs.Directories().Calls.Begin()
+	return func() {
+		call.Add(-1)
+		writing.Add(-1)
+	}
 }
 
 // Repair tries once to repair all damaged logs.

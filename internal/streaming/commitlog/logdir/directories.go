@@ -41,6 +41,9 @@ type Config struct {
 
 // Directories are the entries of log.dirs: which broker they belong to, and which ones are usable.
 type Directories struct {
+	// Calls are the system calls in all directories: through a lock, a write to one can wait for another.
+	Calls Writes
+
 	all        []*Directory
 	configured int // the length of all, once all are open
 	abandon    func(*Directory)
@@ -53,6 +56,7 @@ type Directories struct {
 // them, which frees the ballast when a volume is full. After an error the caller calls Unlock.
 func (ds *Directories) Open(config Config) (vfs.FS, error) {
 	ds.configured, ds.abandon = len(config.Paths), config.OnOffline
+	config.FS = vfs.Watched(config.FS, ds.Calls.Begin)
 	var ballasts []*vfs.Ballast
 	for _, path := range config.Paths {
 		ballasts = append(ballasts, vfs.NewBallast(config.FS, path))

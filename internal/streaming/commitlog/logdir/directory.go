@@ -48,7 +48,6 @@ type Directory struct {
 	Remover        Remover
 	SyncQueue      SyncQueue
 	Background     Writes // flushes, retention and checkpoints
-	Computing      Writes // long work without the disk, under a lock that writes need
 	space          space
 
 	// These bound the threads that requests can make wait for the disk. Replication does not wait behind consumers.

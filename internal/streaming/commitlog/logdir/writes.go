@@ -2,15 +2,16 @@ package logdir
 
 import "sync/atomic"
 
-// Writes counts writes in progress, without a clock and without a lock. They are in two groups. New ones
-// join the present group, which changes when the other one has emptied. So the other group stays occupied
-// only while a single write lasts.
+// Writes counts writes in progress, without a clock and without a lock. New ones join the present group. Each
+// tick makes an empty group the present one, if there is any. So a group is as old as its oldest write.
 type Writes struct {
 	present atomic.Int32
-	groups  [2]atomic.Int32
-	moving  atomic.Bool // see NoteProgress
-	stuck   int         // ticks in a row that have found the other group occupied
+	groups  [writeGroups]atomic.Int32
+	moving  atomic.Bool      // see NoteProgress
+	seen    [writeGroups]int // ticks in a row that have found a group occupied
 }
+
+const writeGroups = 16
 
 // Begin returns the counter from which the caller subtracts 1 when the write has ended.
 func (w *Writes) Begin() *atomic.Int32 {
@@ -23,13 +24,19 @@ func (w *Writes) Begin() *atomic.Int32 {
 func (w *Writes) NoteProgress() { w.moving.Store(true) }
 
 // Tick returns for how many calls the oldest write has lasted. The calls must not overlap.
-func (w *Writes) Tick() int {
-	if w.stuck++; w.moving.Swap(false) {
-		w.stuck = 0
+func (w *Writes) Tick() (age int) {
+	if w.moving.Swap(false) {
+		clear(w.seen[:])
 	}
-	if other := 1 - w.present.Load(); w.groups[other].Load() == 0 {
-		w.present.Store(other)
-		w.stuck = 0
+	next := w.present.Load()
+	for i := range int32(writeGroups) {
+		if w.groups[i].Load() == 0 {
+			next, w.seen[i] = i, 0
+			continue
+		}
+		age = max(age, w.seen[i])
+		w.seen[i]++
 	}
-	return w.stuck
+	w.present.Store(next)
+	return age
 }
