@@ -246,7 +246,7 @@ func withinOneSegment(data []byte) (part []byte, last cluster.Offset) {
 // write appends checked batches with their final offsets to the log. Then it updates the indexes,
 // producers and epochs, and publishes the new end. If necessary, it rolls the segment first.
 func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, config *LogConfig, nowMs int64) error {
-	turns := &w.location.dir().Appends
+	turns := &w.location.dir().Turns.Appends
 	turns.Wait(nil, true)
 	defer turns.Done()
 	if err := w.location.failure(); err != nil { // it may have failed while this append waited

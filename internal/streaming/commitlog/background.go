@@ -27,11 +27,16 @@ type keeper struct {
 	flusher  *flusher
 	schedule schedule // belongs to the caller of tick
 
+	// These belong to the caller of visitLogs.
+	visits    schedule
+	unvisited []*Log    // the rest of a round of moveRecoveryPoints
+	restUntil time.Time // of that round
+
 	refusedLog atomic.Bool // for lack of room, since the last call of Config.OnRoom
 }
 
 func newKeeper(m *Manager, d *logdir.Directory) *keeper {
-	k := &keeper{m: m, dir: d, schedule: schedule{}}
+	k := &keeper{m: m, dir: d, schedule: schedule{}, visits: schedule{}}
 	k.flusher = newFlusher(m, d, k.checkpointHighWatermarks)
 	d.Speculative = k.speculativeBytes
 	return k
@@ -40,7 +45,11 @@ func newKeeper(m *Manager, d *logdir.Directory) *keeper {
 func (k *keeper) start() {
 	k.flusher.start()
 	k.m.stopped.Go(func() { k.eachTick(k.tick) })
+	k.m.stopped.Go(func() { k.eachTick(k.visitLogs) })
 	k.m.stopped.Go(func() { k.eachTick(k.removeDue) }) // apart, because some disks take seconds to delete a segment
+	if k.m.config.ScrubBytesPerSecond > 0 {
+		k.m.stopped.Go(k.runScrubber)
+	}
 	if k.m.config.Compact {
 		k.m.stopped.Go(k.runCleaner)
 	}
@@ -79,7 +88,7 @@ func (k *keeper) speculativeBytes() (total int64) {
 
 // Background does the work that is due now, for a manager without goroutines (Config.Stepped).
 func (m *Manager) Background() {
-	for _, work := range []func(*keeper){func(k *keeper) { k.flusher.step() }, (*keeper).tick, (*keeper).removeDue} {
+	for _, work := range []func(*keeper){func(k *keeper) { k.flusher.step() }, (*keeper).tick, (*keeper).visitLogs, (*keeper).removeDue} {
 		for k := range m.usableKeepers {
 			work(k)
 		}
@@ -159,7 +168,17 @@ func (k *keeper) tick() {
 	if due("topic ids", topicIDInterval) {
 		k.writeTopicIDs()
 	}
-	if due("retention", periods.RetentionCheck) || d.IsFull() && due("full", retentionWhenFull) {
+}
+
+// visitLogs does the periodic work that can wait for the disk once for each log. The checkpoints do not wait for that.
+func (k *keeper) visitLogs() {
+	periods, now := &k.m.config.Periods, k.m.config.Now()
+	due := func(name string, interval time.Duration) bool { return k.visits.due(name, now, interval) }
+	if len(k.unvisited) == 0 && due("flushes", flushRoundInterval) {
+		k.unvisited = slices.Collect(k.logs)
+	}
+	k.moveRecoveryPoints()
+	if due("retention", periods.RetentionCheck) || (k.dir.IsFull() && due("full", retentionWhenFull)) {
 		k.runRetention()
 	}
 	if due("producers", periods.ProducerExpirationCheck) {
@@ -211,7 +230,9 @@ func (k *keeper) runRetention() {
 	nowMs := k.m.expiryMs()
 	for l := range k.logs {
 		writes := k.dir.Background.Begin()
+		turn := upkeepTurn(k.dir)
 		err := cmp.Or(l.deleteOld(nowMs), l.deleteDoubtfulCopies(nowMs))
+		turn.end()
 		writes.Add(-1)
 		if err != nil {
 			k.m.logger.Warn("cannot delete old segments", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "error", err)

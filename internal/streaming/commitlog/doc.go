@@ -34,7 +34,7 @@
 // When an append returns, its data is in the page cache. It survives kill -9, but not a power loss.
 // The directory's flusher fsyncs it within a second, if the disk has time: see backlog.
 // A background flush moves the recovery point and a producer snapshot together every
-// Config.FlushBytes, so that a restart after a crash checks little. Log.SyncTo waits for an fsync,
+// Config.FlushBytes and in rounds, so that a restart after a crash checks little. Log.SyncTo waits for an fsync,
 // which all its callers share. With Log.SyncInTurn, the logs of a directory take turns, so that
 // each fsync covers more.
 //

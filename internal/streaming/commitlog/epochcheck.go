@@ -60,7 +60,7 @@ func (l *Log) confirmEpochAt(offset cluster.Offset) {
 		return
 	}
 	agrees := func(offset cluster.Offset) bool {
-		defer nextTurn(&l.location.dir().BrokerReads, func() bool { return false }).end()
+		defer nextTurn(&l.location.dir().Turns.Brokers, func() bool { return false }).end()
 		_, agrees, err := c.epochAgrees(max(offset, l.LocalStartOffset()))
 		return agrees && err == nil
 	}

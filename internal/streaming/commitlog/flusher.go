@@ -264,11 +264,8 @@ func (f *flusher) runTasks() {
 		if f.m.stopping() {
 			return
 		}
-		if l.Failed() == nil && tasks[l]&(taskFlush|taskCheckpoint) != 0 {
-			f.catchUp(l)
-			writes := l.location.dir().Background.Begin()
-			_ = l.Flush() // the failure is recorded and reported
-			writes.Add(-1)
+		if tasks[l]&(taskFlush|taskCheckpoint) != 0 {
+			f.flush(l)
 		}
 	}
 	for _, l := range logs {
@@ -277,6 +274,13 @@ func (f *flusher) runTasks() {
 			return
 		}
 	}
+}
+
+func (f *flusher) flush(l *Log) {
+	f.catchUp(l)
+	defer l.location.dir().Background.Begin().Add(-1)
+	defer upkeepTurn(f.dir).end()
+	_ = l.Flush() // a failure is recorded and reported
 }
 
 // writePending writes the small files. A deletion of the log waits for it.

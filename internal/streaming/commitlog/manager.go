@@ -99,9 +99,6 @@ func Open(config Config) (*Manager, error) {
 		if len(config.Dirs) > 1 {
 			m.stopped.Go(m.runMover)
 		}
-		if config.ScrubBytesPerSecond > 0 {
-			m.stopped.Go(m.runScrubber)
-		}
 	}
 	return m, nil
 }

@@ -486,8 +486,8 @@ func TestIdlePartitionsAreCheap(t *testing.T) {
 	}
 	before, goroutines := heap(), runtime.NumGoroutine()
 	m = openManager(t, config)
-	// The directory has five. One that has loaded logs may still be ending, and no event tells when it has.
-	for began := time.Now(); runtime.NumGoroutine() > goroutines+5; time.Sleep(time.Millisecond) {
+	// The directory has six. One that has loaded logs may still be ending, and no event tells when it has.
+	for began := time.Now(); runtime.NumGoroutine() > goroutines+6; time.Sleep(time.Millisecond) {
 		if time.Since(began) > time.Minute {
 			t.Fatalf("%d goroutines more", runtime.NumGoroutine()-goroutines)
 		}

@@ -99,6 +99,9 @@ func (l *loader) recoverSegment(s *segment, recoveryPoint cluster.Offset, unclea
 			return 0, 0, nil, err
 		}
 	}
+	if end > recoveryPoint { // or the next crash would cost these bytes again
+		l.log.writer.unflushed += position - checkedFrom
+	}
 	s.hasFirst = s.hasFirst && reader.fromStart
 	s.integrity.note(batchRange{checkedFrom, position, checkedFirst, end})
 	return position, end, damage, nil

@@ -1,7 +1,6 @@
 package commitlog
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -29,54 +28,53 @@ const (
 	scrubPausePerLog = time.Millisecond
 )
 
-func (m *Manager) runScrubber() {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	m.stopped.Go(func() {
-		<-m.stop
-		cancel()
-	})
+// runScrubber reads the directory at its share of the broker's rate.
+func (k *keeper) runScrubber() {
+	m := k.m
+	rate := float64(m.config.ScrubBytesPerSecond) / float64(len(m.keepers))
 	pace := func(bytes int64) bool {
 		wait := scrubPause + time.Duration(len(m.All()))*scrubPausePerLog
 		if bytes > 0 {
-			wait = time.Duration(float64(bytes) / float64(m.config.ScrubBytesPerSecond) * float64(time.Second))
+			wait = time.Duration(float64(bytes) / rate * float64(time.Second))
 		}
-		timer := time.NewTimer(wait)
-		defer timer.Stop()
 		select {
-		case <-timer.C:
+		case <-time.After(wait):
 			return true
-		case <-ctx.Done():
+		case <-m.stop:
 			return false
 		}
 	}
-	for from := m.readScrubPosition(); !m.stopping(); from = (scrubPosition{}) {
-		if m.scrubFrom(from, pace) == 0 && from == (scrubPosition{}) {
+	for from := k.readScrubPosition(); !m.stopping() && k.dir.Failure() == nil; from = (scrubPosition{}) {
+		if k.scrubFrom(from, pace) == 0 && from == (scrubPosition{}) {
 			pace(0)
 		}
 	}
 }
 
-// scrubFrom reads the logs from a position to the last one, and returns the number of bytes.
-func (m *Manager) scrubFrom(from scrubPosition, pace func(bytes int64) bool) (read int64) {
+// scrubFrom reads the logs from a position to the last one, and returns the number of bytes. It has no turn during pace.
+func (k *keeper) scrubFrom(from scrubPosition, pace func(bytes int64) bool) (read int64) {
 	noted := int64(0)
-	for _, l := range m.All() {
+	for l := range k.logs {
 		tp, offset := l.location.tp, cluster.Offset(0)
-		if m.stopping() || tp.Compare(from.tp) < 0 {
+		if k.m.stopping() || tp.Compare(from.tp) < 0 {
 			continue
 		}
 		if tp == from.tp {
 			offset = from.offset
 		}
+		turn := upkeepTurn(k.dir)
 		l.examiner.scrub(offset, func(bytes int64, next cluster.Offset) bool {
 			read += bytes
+			turn.end()
 			continues := pace(bytes)
+			turn = upkeepTurn(k.dir)
 			if read-noted >= scrubNoteBytes || !continues {
 				noted = read
-				m.writeScrubPosition(scrubPosition{tp, next})
+				k.writeScrubPosition(scrubPosition{tp, next})
 			}
 			return continues
 		})
+		turn.end()
 	}
 	return read
 }
@@ -89,29 +87,22 @@ type scrubPosition struct {
 }
 
 const (
-	scrubPositionName   = "scrub-position" // in the first usable log directory
+	scrubPositionName   = "scrub-position" // in each log directory
 	scrubPositionFormat = "0 %s %d %d\n"
 	scrubNoteBytes      = 64 << 20 // between two writes of the file
 )
 
-func (m *Manager) readScrubPosition() scrubPosition {
-	for d := range m.dirs.Usable {
-		var p scrubPosition
-		data, _ := vfs.ReadFile(d.FS, filepath.Join(d.Path, scrubPositionName))
-		if _, err := fmt.Sscanf(string(data), scrubPositionFormat, &p.tp.Topic, &p.tp.Partition, &p.offset); err == nil {
-			return p
-		}
+func (k *keeper) readScrubPosition() (p scrubPosition) {
+	data, _ := vfs.ReadFile(k.dir.FS, filepath.Join(k.dir.Path, scrubPositionName))
+	if _, err := fmt.Sscanf(string(data), scrubPositionFormat, &p.tp.Topic, &p.tp.Partition, &p.offset); err != nil {
+		return scrubPosition{}
 	}
-	return scrubPosition{}
+	return p
 }
 
-func (m *Manager) writeScrubPosition(p scrubPosition) {
+func (k *keeper) writeScrubPosition(p scrubPosition) {
 	data := fmt.Appendf(nil, scrubPositionFormat, p.tp.Topic, p.tp.Partition, p.offset)
-	for d := range m.dirs.Usable {
-		if vfs.WriteFile(d.FS, filepath.Join(d.Path, scrubPositionName), data, false) == nil {
-			return
-		}
-	}
+	_ = vfs.WriteFile(k.dir.FS, filepath.Join(k.dir.Path, scrubPositionName), data, false) // only a hint
 }
 
 // Scrub reads all inactive segments once, without a limit on the rate. The background also does

@@ -31,7 +31,7 @@ func (r Reader) search(f func() error) error {
 	if !r.MayWait {
 		return ErrWouldWait
 	}
-	turn, ok := r.takeTurn(func() bool { return false })
+	turn, ok := r.takeTurn(notCached)
 	if !ok {
 		return kerr.RequestTimedOut
 	}

@@ -7,6 +7,7 @@ import (
 	"understudy/internal/platform/queue"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 // A read that waits for a disk occupies a thread. So reads take turns in their log directory:
@@ -88,9 +89,9 @@ func (t turn) end() {
 
 func (r Reader) turns() *queue.Turns {
 	if r.Ticket == nil || r.Ticket.OfBroker {
-		return &r.Log.location.dir().BrokerReads
+		return &r.Log.location.dir().Turns.Brokers
 	}
-	return &r.Log.location.dir().ClientReads
+	return &r.Log.location.dir().Turns.Clients
 }
 
 // takeTurn returns false if the request has left.
@@ -120,6 +121,11 @@ func nextTurn(turns *queue.Turns, cached func() bool) turn {
 	turns.Wait(nil, true)
 	return turn{turns}
 }
+
+// upkeepTurn waits for a turn for background work.
+func upkeepTurn(d *logdir.Directory) turn { return nextTurn(&d.Turns.Brokers, notCached) }
+
+func notCached() bool { return false }
 
 // isCached reports whether the index and the batches for a read are known to be in the page cache.
 func (l *Log) isCached(from cluster.Offset, maxBytes int) bool {

@@ -14,7 +14,7 @@ func TestOnlyUncachedReadsWaitForATurn(t *testing.T) {
 	config.Stepped, config.Now = true, now.now
 	l := openLog(t, openManager(t, config), DefaultLogConfig())
 	mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, strings.Repeat("x", 20_000)))
-	turns := &l.location.dir().ClientReads
+	turns := &l.location.dir().Turns.Clients
 	for range turns.Limit {
 		turns.Try()
 	}

@@ -23,7 +23,7 @@ type writer struct {
 	flushBytes int64      // appended bytes after which the log is flushed
 
 	recoveryPoint cluster.Offset // records below it survive a power loss
-	unflushed     int64          // bytes appended since the last flush began
+	unflushed     int64          // bytes appended or recovered since the last flush began
 	flushAsked    bool
 	namesSynced   bool // the partition directory's own name
 	// startHighWatermark is the checkpointed high watermark at start, if the log may end below it;

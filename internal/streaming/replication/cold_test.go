@@ -69,7 +69,7 @@ func (l *coldLeader) follower() FetchRequest {
 func TestColdReadsWaitInLine(t *testing.T) {
 	const consumers = 300
 	l := newColdLeader(t)
-	line, answers := &l.logs.Directories().Find(l.dir).ClientReads, make(chan FetchResult, consumers+1)
+	line, answers := &l.logs.Directories().Find(l.dir).Turns.Clients, make(chan FetchResult, consumers+1)
 	for i := range int32(consumers) { // half of them want more than there is
 		l.fetchInto(answers, consumerAt(1, 1+i%2<<20, time.Millisecond))
 	}

@@ -8,23 +8,14 @@ import (
 	"log/slog"
 	"maps"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
 
-	"understudy/internal/platform/queue"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-)
-
-// How many reads and appends may wait for a directory's disk. Appends rarely wait, and every processor may make one.
-const (
-	clientReadsMax = 8
-	brokerReadsMax = 4
-	appendsMin     = 16
 )
 
 // Directory is one entry of log.dirs.
@@ -46,12 +37,10 @@ type Directory struct {
 	HighWatermarks OffsetCheckpoint
 	CleanedOffsets OffsetCheckpoint // how far compacted logs were cleaned
 	Remover        Remover
+	Turns          Turns
 	SyncQueue      SyncQueue
 	Background     Writes // flushes, retention and checkpoints
 	space          space
-
-	// These bound the threads that requests can make wait for the disk. Replication does not wait behind consumers.
-	ClientReads, BrokerReads, Appends queue.Turns
 
 	// Speculative adds up vfs.BytesAfterEnd for the logs. It is set before the reserve, and is called under a log's locks.
 	Speculative func() int64
@@ -79,7 +68,7 @@ func openDirectory(config *Config, path string) (*Directory, error) {
 		Path: path, FS: config.FS, Logger: config.Logger.With("dir", path), onFailure: config.OnFailure, onDamage: config.OnDamagedCheckpoint,
 		FoundLogs: make(map[cluster.TopicPartition]string),
 	}
-	d.ClientReads.Limit, d.BrokerReads.Limit, d.Appends.Limit = clientReadsMax, brokerReadsMax, max(appendsMin, runtime.GOMAXPROCS(0))
+	d.Turns.setLimits()
 	if err := d.make(); err != nil {
 		return d, fmt.Errorf("cannot create log directory %s: %w", path, err)
 	}
