@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 
@@ -63,10 +64,20 @@ func (e *UnexpectedOffsetError) Error() string {
 // in place and keeps no reference to it. Errors are kerr errors, wrapped. After an error nothing
 // has been appended, except that after KAFKA_STORAGE_ERROR it is unknown.
 func (l *Log) AppendLeader(data []byte, options AppendOptions) (AppendInfo, error) {
-	return l.AppendValidated(l.Validate(data, options.Origin, options.NowMs), options)
+	valid := l.Validate(data, options.Origin, options.NowMs)
+	for {
+		info, err := l.AppendValidated(valid, options)
+		if !errors.Is(err, ErrWouldWait) {
+			return info, err
+		}
+		if err := l.OwnReader().FindEarlierBatches(valid); err != nil {
+			return AppendInfo{}, err
+		}
+	}
 }
 
-// AppendValidated is the rest of AppendLeader after Validate.
+// AppendValidated is the rest of AppendLeader after Validate. After ErrWouldWait, the caller releases its locks, calls
+// Reader.FindEarlierBatches, and tries again.
 func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInfo, error) {
 	if err := cmp.Or(l.Failed(), valid.err); err != nil {
 		return AppendInfo{}, err
@@ -124,8 +135,8 @@ func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInf
 // batch is a duplicate, done is true and info is the answer.
 func (w *writer) checkProducer(batch record.Batch, config *LogConfig, options AppendOptions) (info AppendInfo, done bool, err error) {
 	if options.Origin == Client {
-		if err := w.producers.completeWindow(batch); err != nil {
-			return AppendInfo{}, false, err
+		if w.producers.table.Lacking(batch) != nil {
+			return AppendInfo{}, false, ErrWouldWait
 		}
 		if original, ok := w.producers.table.Duplicate(batch); ok {
 			info = AppendInfo{First: original.FirstOffset(), Last: original.LastOffset, Duplicate: true,

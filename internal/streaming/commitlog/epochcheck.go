@@ -52,43 +52,46 @@ func (c *checker) readEpochs() error {
 	return nil
 }
 
+// ConfirmEndOfEpoch comes before EndOffsetForEpoch or EndOffsetInHistory. It makes sure that the batches agree with
+// their answer. With MayWait, the caller holds none of the log's locks.
+func (r Reader) ConfirmEndOfEpoch(epoch cluster.LeaderEpoch) error {
+	_, end := r.Log.EndOffsetForEpoch(epoch)
+	return r.confirmEpochAt(end)
+}
+
 // confirmEpochAt compares the epoch cache with the batches on both sides of an offset, once, and corrects the
-// cache. A start does that only for the end of the log. The caller holds none of the log's locks.
-func (l *Log) confirmEpochAt(offset cluster.Offset) {
-	c := l.checker
+// cache. A start does that only for the end of the log.
+func (r Reader) confirmEpochAt(offset cluster.Offset) error {
+	l, c := r.Log, r.Log.checker
 	if c.epochConfirmedAt(offset) {
-		return
+		return nil
 	}
-	agrees := func(offset cluster.Offset) bool {
-		defer nextTurn(&l.location.dir().Turns.Brokers, func() bool { return false }).end()
+	agrees := func(offset cluster.Offset) bool { // checkEpochs meets the cause of an error again, unless that has passed
 		_, agrees, err := c.epochAgrees(max(offset, l.LocalStartOffset()))
 		return agrees && err == nil
 	}
-	if agrees(offset-1) && agrees(offset) {
-		c.confirmedEpochs.add(c.confirmedEpochs.generation(), offsetRange{offset - 1, offset + 1})
-		return
-	}
-	l.writer.Lock()
-	defer l.writer.Unlock()
-	if l.Failed() != nil || c.epochConfirmedAt(offset) {
-		return
-	}
-	if err := c.checkEpochs(l.published.start); err != nil {
-		_ = l.location.readError(err) // an unreadable file makes the directory fail
-	}
-	c.confirmedEpochs.reset(0)
-	l.published.hints.clear()
-	l.location.background(taskFiles)
+	return r.search(func() error {
+		if agrees(offset-1) && agrees(offset) {
+			c.confirmedEpochs.add(c.confirmedEpochs.generation(), offsetRange{offset - 1, offset + 1})
+			return nil
+		}
+		l.writer.Lock()
+		defer l.writer.Unlock()
+		if err := l.Failed(); err != nil || c.epochConfirmedAt(offset) {
+			return err
+		}
+		defer l.published.hints.clear()
+		if err := c.checkEpochs(l.published.start); err != nil {
+			return l.location.readError(err)
+		}
+		c.confirmedEpochs.reset(0)
+		l.location.background(taskFiles)
+		return nil
+	})
 }
 
 func (c *checker) epochConfirmedAt(offset cluster.Offset) bool {
 	return offset < 0 || c.confirmedEpochs.firstMissing(max(offset-1, 0)) > offset
-}
-
-// KnowsEndOfEpoch reports whether EndOffsetForEpoch answers without the disk.
-func (l *Log) KnowsEndOfEpoch(epoch cluster.LeaderEpoch) bool {
-	_, end := l.epochs.endOffsetFor(epoch, l.EndOffset())
-	return l.checker.epochConfirmedAt(end)
 }
 
 // checkEpochs compares the epoch cache with the batches where its epochs begin, from an offset on. Truncation

@@ -227,6 +227,7 @@ func TestFlippedBitsInOtherFiles(t *testing.T) {
 	}
 	ends := func(l *Log) (answers []string) {
 		for epoch := range cluster.LeaderEpoch(5) {
+			must.NoError(t, l.OwnReader().ConfirmEndOfEpoch(epoch))
 			found, end := l.EndOffsetForEpoch(epoch)
 			answers = append(answers, fmt.Sprint(found, end))
 		}

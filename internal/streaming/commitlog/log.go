@@ -175,10 +175,9 @@ func (c *checker) epochBegun() {
 // LatestEpoch returns the newest epoch in the cache, or cluster.NoLeaderEpoch.
 func (l *Log) LatestEpoch() cluster.LeaderEpoch { return l.epochs.latest() }
 
-// ReadEpoch returns the leader epoch of the batch that holds an offset, from the batch itself. It takes no turn: only
-// brokers ask, rarely, and under a partition's lock.
+// ReadEpoch returns the leader epoch of the batch that holds an offset, from the batch itself.
 func (r Reader) ReadEpoch(offset cluster.Offset) (cluster.LeaderEpoch, error) {
-	slice, err := r.read(offset, 1, r.Log.EndOffset(), true)
+	slice, err := r.Read(offset, 1, r.Log.EndOffset(), true)
 	if err != nil {
 		return cluster.NoLeaderEpoch, err
 	}
@@ -218,12 +217,8 @@ func (l *Log) LastEpoch() (cluster.LeaderEpoch, cluster.Offset) {
 
 // EndOffsetForEpoch answers OffsetForLeaderEpoch: it returns the largest known epoch that is not
 // above the given one, and where it ends, or (NoLeaderEpoch, NoOffset). See KIP-101 and KIP-279.
+// It uses only the cache: call Reader.ConfirmEndOfEpoch first.
 func (l *Log) EndOffsetForEpoch(epoch cluster.LeaderEpoch) (cluster.LeaderEpoch, cluster.Offset) {
-	found, end := l.epochs.endOffsetFor(epoch, l.EndOffset())
-	if l.checker.epochConfirmedAt(end) {
-		return found, end
-	}
-	l.confirmEpochAt(end)
 	return l.epochs.endOffsetFor(epoch, l.EndOffset())
 }
 

@@ -202,17 +202,31 @@ const (
 	windowScanBytes = 32 << 20
 )
 
-// completeWindow finds the batches that a snapshot of Apache's broker lacks, if a batch may be the retry of one.
-func (ps *Producers) completeWindow(batch record.Batch) error {
-	earlier := ps.table.Lacking(batch)
-	if earlier == nil {
-		return nil
-	}
-	if err := ps.checker.retryAfterScan(func() error { return ps.collect(earlier) }); err != nil {
+// FindEarlierBatches finds the batches that a snapshot of Apache's broker lacks, if an append may be the retry of one.
+func (r Reader) FindEarlierBatches(retry Validated) error {
+	ps, w := &r.Log.producers, &r.Log.writer
+	err := r.search(func() error {
+		w.Lock()
+		earlier, truncations := ps.table.Lacking(record.Batch(retry.data)), w.truncations
+		w.Unlock()
+		if earlier == nil {
+			return nil
+		}
+		err := ps.collect(earlier)
+		w.Lock()
+		defer w.Unlock()
+		if truncations != w.truncations {
+			return nil // the producers were loaded again
+		}
+		if err == nil {
+			earlier.Complete()
+		}
+		return err
+	})
+	if err != nil && !errors.Is(err, kerr.KafkaStorageError) {
 		return ps.location.readError(err)
 	}
-	earlier.Complete()
-	return nil
+	return err
 }
 
 func (ps *Producers) collect(earlier *producers.Earlier) error {

@@ -61,11 +61,13 @@ func TestApachesSnapshotIsCompletedOnlyForARetry(t *testing.T) {
 	}
 	must.NoError(t, m.Close(true))
 	l = reopened(t, disk)
+	_, err := l.AppendValidated(l.Validate(batch(6), Client, 1), AppendOptions{LeaderEpoch: 1})
+	wantCode(t, err, ErrWouldWait) // its caller holds locks
 	for sequence := int32(6); sequence <= 10; sequence++ {
 		if info := mustAppend(t, l, batch(sequence)); !info.Duplicate || info.First != cluster.Offset(sequence) {
 			t.Errorf("the retry of %d: %+v", sequence, info)
 		}
 	}
-	_, err := l.AppendLeader(batch(5), AppendOptions{LeaderEpoch: 1})
+	_, err = l.AppendLeader(batch(5), AppendOptions{LeaderEpoch: 1})
 	wantCode(t, err, kerr.OutOfOrderSequenceNumber)
 }

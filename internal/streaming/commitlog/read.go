@@ -76,7 +76,7 @@ func (h *positionHints) clear() {
 // If compaction has removed all batches between from and upTo, the slice has one that is not in the
 // log: without records, and ending at upTo. It leads followers and loading coordinators there.
 func (l *Log) Read(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*Slice, error) {
-	return Reader{Log: l, MayWait: true}.Read(from, maxBytes, upTo, minOne)
+	return l.OwnReader().Read(from, maxBytes, upTo, minOne)
 }
 
 // ErrWouldWait says that only a Reader with MayWait can answer.
@@ -90,6 +90,12 @@ type Reader struct {
 	MayWait bool
 	Ticket  *Ticket // nil: the broker reads for itself
 }
+
+// OwnReader returns the Reader for the broker's own work. It may wait.
+func (l *Log) OwnReader() Reader { return Reader{Log: l, MayWait: true} }
+
+// ClientReader returns the Reader for a client whose connection waits for it.
+func (l *Log) ClientReader() Reader { return Reader{Log: l, MayWait: true, Ticket: new(Ticket)} }
 
 // retryAfterScan is examiner.retryAfterScan. Without MayWait, it runs f only once.
 func (r Reader) retryAfterScan(f func() error) error {

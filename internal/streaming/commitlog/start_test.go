@@ -5,8 +5,11 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
@@ -83,6 +86,7 @@ func TestAWrongEpochCheckpointIsFoundAtItsFirstUse(t *testing.T) {
 		}
 		for asked := range cluster.LeaderEpoch(8) {
 			l := open()
+			must.NoError(t, l.OwnReader().ConfirmEndOfEpoch(asked))
 			epoch, end := l.EndOffsetForEpoch(asked)
 			if want := right[asked/2]; epoch != want.epoch || end != want.start+100 || l.LatestEpoch() != 8 {
 				t.Errorf("with %v, epoch %d is %d and ends at %d; the latest is %d", wrong, asked, epoch, end, l.LatestEpoch())
@@ -96,6 +100,39 @@ func TestAWrongEpochCheckpointIsFoundAtItsFirstUse(t *testing.T) {
 		if got := readValues(t, open(), 0, 400, 1000); len(got) != 400 {
 			t.Errorf("with %v, %d records are served", wrong, len(got))
 		}
+	}
+}
+
+func TestAnUnreadableEpochIsNotConfirmed(t *testing.T) {
+	stopped, _ := electedOften(t, 3)
+	var broken atomic.Bool
+	disk := vfs.WithFaults(stopped, func(op vfs.Operation, _ string) error {
+		if op == vfs.OpRead && broken.Load() {
+			return syscall.EIO
+		}
+		return nil
+	})
+	l := openManager(t, testConfig(disk, testDir)).Get(testPartition)
+	broken.Store(true)
+	wantCode(t, l.OwnReader().ConfirmEndOfEpoch(0), kerr.KafkaStorageError)
+	wantCode(t, Reader{Log: l}.ConfirmEndOfEpoch(0), ErrWouldWait)
+}
+
+func TestARebuiltEpochBeginsAfterAHole(t *testing.T) {
+	disk, config, batch := vfs.NewMem(), DefaultLogConfig(), batchOf(t, record.DefaultOptions(), 1, "x")
+	config.SegmentBytes = int64(len(batch))
+	m := openManager(t, testConfig(disk, testDir))
+	l := openLog(t, m, config)
+	for _, epoch := range []cluster.LeaderEpoch{1, 1, 2} {
+		_, err := l.AppendLeader(slices.Clone(batch), AppendOptions{LeaderEpoch: epoch})
+		must.NoError(t, err)
+	}
+	must.NoError(t, m.Close(true))
+	for _, name := range []string{offsetName(1, logSuffix), epochCheckpointName} {
+		must.NoError(t, disk.Remove(l.location.filePath(name)))
+	}
+	if got := reopened(t, disk).epochs.list(); !slices.Equal(got, []epochEntry{{1, 0}, {2, 2}}) {
+		t.Errorf("the epochs are %v", got)
 	}
 }
 

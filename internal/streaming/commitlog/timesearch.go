@@ -26,7 +26,7 @@ func (r Reader) OffsetForTimestamp(timestampMs int64) (found TimestampOffset, ok
 	return found, ok, err
 }
 
-// search runs a search by time, which can read any segment.
+// search runs work that can read any segment, in a turn.
 func (r Reader) search(f func() error) error {
 	if !r.MayWait {
 		return ErrWouldWait

@@ -24,7 +24,9 @@ func (l *Log) TruncateTo(offset cluster.Offset) error {
 	if offset < 0 {
 		return fmt.Errorf("commitlog: truncate %s to negative offset %d: %w", l.location.tp, offset, kerr.OffsetOutOfRange)
 	}
-	l.confirmEpochAt(offset) // the epoch before it becomes the last one
+	if err := l.OwnReader().confirmEpochAt(offset); err != nil { // the epoch before it becomes the last one
+		return err
+	}
 	return l.examiner.retryAfterScan(func() error { return l.truncateTo(offset) })
 }
 

@@ -105,7 +105,7 @@ func (s *Sweeper) shared(ctx context.Context, l *commitlog.Log, p *metadata.Part
 	if end == l.LocalStartOffset() {
 		return end, nil
 	}
-	epoch, err := commitlog.Reader{Log: l, MayWait: true}.ReadEpoch(end - 1)
+	epoch, err := l.OwnReader().ReadEpoch(end - 1)
 	if err != nil || epoch == cluster.NoLeaderEpoch {
 		return cluster.NoOffset, nil //nolint:nilerr // asking again does not help
 	}
@@ -125,6 +125,9 @@ func compare(ctx context.Context, l *commitlog.Log, leader peers.Partition, last
 	}
 	shared := agreed
 	if epoch != last {
+		if err := l.OwnReader().ConfirmEndOfEpoch(epoch); err != nil {
+			return cluster.NoOffset, err
+		}
 		_, own := l.EndOffsetForEpoch(epoch)
 		shared, agreed = cluster.NoOffset, min(agreed, own)
 	}

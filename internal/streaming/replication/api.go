@@ -135,6 +135,8 @@ type FetchPart struct {
 
 	place     commitlog.Place // of FetchOffset, if MinBytes is more than 1
 	emptyUpTo cluster.Offset  // there are no records from FetchOffset to here; 0: not known
+	// epochBefore is the leader epoch of the batch before FetchOffset; nil: not read. See agreesDespiteEpochCache.
+	epochBefore *cluster.LeaderEpoch
 }
 
 // FetchRequest is a fetch. Parts is kept until done has run.

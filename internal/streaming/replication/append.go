@@ -130,10 +130,20 @@ func (m *Manager) notHosted(tp cluster.TopicPartition) error {
 	}
 }
 
-// appendPart appends one part. The role lock ensures that the leader epoch in the batch does not
-// end before the batch is in the log. Decompression comes first, so that no election waits for it.
+// appendPart appends one part. It decompresses, and reads old batches, without a lock: no election waits for that.
 func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effects) {
 	batches := h.log.Validate(op.request.Parts[part].Records, op.request.Origin, nowMs)
+	for op.writePart(part, h, batches, nowMs, effects) {
+		if err := h.log.ClientReader().FindEarlierBatches(batches); err != nil {
+			op.refuse(part, err)
+			return
+		}
+	}
+}
+
+// writePart holds the role lock, so that the leader epoch in the batch does not end before the batch is in the log.
+// With mayBeRetry, it has done nothing.
+func (op *appendOp) writePart(part int, h *hosted, batches commitlog.Validated, nowMs int64, effects *effects) (mayBeRetry bool) {
 	noRoom := h.dependsOnFullFollower() && !record.OnlyControl(op.request.Parts[part].Records)
 	h.role.RLock()
 	defer h.role.RUnlock()
@@ -146,7 +156,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 			op.refuseLaterLocked(part, h, verdict)
 		}
 		h.mu.Unlock()
-		return
+		return false
 	}
 	epoch, repairable := h.replica.LeaderEpoch(), len(h.replica.Replicas()) > 1
 	h.mu.Unlock()
@@ -157,24 +167,27 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		Connection: op.request.Connection,
 	})
 	writing.Add(-1)
+	if errors.Is(err, commitlog.ErrWouldWait) {
+		return true
+	}
 	if errors.As(err, new(*commitlog.DamageError)) {
 		op.refuse(part, h.damageCode())
-		return
+		return false
 	}
 	if errors.Is(err, kerr.OutOfOrderSequenceNumber) {
 		op.results[part] = failedAppend(op.m.gapError(&op.request.Parts[part], err))
-		return
+		return false
 	}
 	if err != nil {
 		op.refuse(part, err)
-		return
+		return false
 	}
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err := h.usableLocked(); err != nil { // failed or deleted since then; no event would end a wait
 		op.refuse(part, err)
-		return
+		return false
 	}
 	op.results[part].Info = info
 	op.m.refused.stored(&op.request.Parts[part])
@@ -205,6 +218,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		h.replica.Await(info.Last+1, &op.tokens[part])
 		h.takeReleasedLocked(effects)
 	}
+	return false
 }
 
 func (op *appendOp) refuse(part int, err error) {

@@ -67,7 +67,7 @@ func (l *coldLeader) follower() FetchRequest {
 }
 
 func TestColdReadsWaitInLine(t *testing.T) {
-	const consumers = 300
+	const consumers = 4000
 	l := newColdLeader(t)
 	line, answers := &l.logs.Directories().Find(l.dir).Turns.Clients, make(chan FetchResult, consumers+1)
 	for i := range int32(consumers) { // half of them want more than there is
@@ -101,16 +101,51 @@ func TestALeaderEpochEndsDuringAColdRead(t *testing.T) {
 	}
 }
 
+func TestAnEpochIsReadWithoutThePartitionsLock(t *testing.T) {
+	l, answers := newColdLeader(t), make(chan FetchResult, 1)
+	request := l.follower()
+	request.Parts[0].FetchOffset, request.Parts[0].LastFetchedEpoch = 5, 99
+	l.fetchInto(answers, request)
+	l.eventually("it reads", func() bool { return l.reads.Load() > 0 })
+	l.fetchInto(answers, consumerAt(20, 1, 0))
+	if result := <-answers; result.Err != nil || result.Diverging != nil {
+		t.Errorf("the consumer gets %+v", result)
+	}
+	l.thaw()
+	if result := <-answers; result.Diverging == nil {
+		t.Errorf("the follower gets %+v", result)
+	}
+}
+
+func TestAnAbandonedSearchLeavesTheLine(t *testing.T) {
+	l, answers := newColdLeader(t), make(chan error, 1)
+	for line := &l.logs.Directories().Find(l.dir).Turns.Clients; line.Try(); {
+		defer line.Done()
+	}
+	parts := []ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: -1, Timestamp: 1}}
+	l.manager.ListOffsets(cluster.ConsumerReplica, ReadUncommitted, parts, func(results []ListOffsetsResult) { answers <- results[0].Err })()
+	if err := <-answers; !errors.Is(err, kerr.RequestTimedOut) {
+		t.Error(err)
+	}
+}
+
 func TestAProducerDoesNotWaitForACrowd(t *testing.T) {
 	c := newTestCluster(t, 1, nil)
 	c.elect(t0, 1, ids(1))
+	const consumers = 14_000
 	answers := make(chan FetchResult) // no answer ends before the test takes it
-	for range 100 {
-		c.brokers[1].fetchInto(answers, consumerAt(0, 1, time.Hour))
+	var begun atomic.Bool
+	for range consumers {
+		c.brokers[1].manager.Fetch(consumerAt(0, 1, time.Hour), func(results []FetchResult) {
+			begun.Store(true)
+			closeSlices(results)
+			answers <- results[0]
+		})
 	}
 	c.mustProduce(1, t0, "a")
+	c.eventually("the first answer has begun", begun.Load) // until then, the next producer may give that one
 	c.mustProduce(1, t0, "b")
-	for range 100 {
+	for range consumers {
 		if result := <-answers; result.Slice == nil {
 			t.Errorf("no records: %+v", result)
 		}

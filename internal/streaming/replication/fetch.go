@@ -26,7 +26,6 @@ type fetchOp struct {
 	done     func([]FetchResult)
 	answered atomic.Bool
 	due      atomic.Bool  // an event has happened, and no goroutine has begun to wake the op
-	inTask   atomic.Bool  // see respond
 	waiting  atomic.Bool  // wait has linked the op
 	recounts atomic.Int32 // see recount
 	ticket   commitlog.Ticket
@@ -79,7 +78,10 @@ func (m *Manager) Fetch(request FetchRequest, done func([]FetchResult)) (cancel 
 	// The acknowledgements that this follower's progress releases leave before its own response.
 	effects.run()
 	if op.decidesByDisk(views) {
-		m.inTask(func() { op.answerOrWait(views, true) })
+		m.inTask(func() {
+			op.lookWithDisk(op.request.Parts, views, true)
+			op.answerOrWait(views, true)
+		})
 	} else {
 		op.answerOrWait(views, false)
 	}
@@ -99,6 +101,9 @@ func (m *Manager) inTask(work func()) {
 func (op *fetchOp) decidesByDisk(views []view) bool {
 	for i := range views {
 		v, from := &views[i], op.request.Parts[i].FetchOffset
+		if errors.Is(v.err, commitlog.ErrWouldWait) {
+			return true
+		}
 		if v.err != nil || v.remote || v.limit <= from {
 			continue
 		}
@@ -172,6 +177,30 @@ func (op *fetchOp) look(parts []FetchPart, first bool, effects *effects) []view 
 	return views
 }
 
+// lookWithDisk repeats the look at the parts that admitLocked could not decide. It reads for them without the partition's lock.
+func (op *fetchOp) lookWithDisk(parts []FetchPart, views []view, first bool) {
+	for i := range views {
+		for v := &views[i]; errors.Is(v.err, commitlog.ErrWouldWait); {
+			v.err = op.readEpochs(&parts[i], v)
+			if v.err == nil {
+				effects := takeEffects()
+				op.lookAt(&parts[i], v, first, effects)
+				effects.run()
+			}
+		}
+	}
+}
+
+func (op *fetchOp) readEpochs(part *FetchPart, v *view) error {
+	reader := op.reader(v, true)
+	if op.hasLaterEpoch(v.host, part) {
+		epoch, _ := reader.ReadEpoch(part.FetchOffset - 1) // without such a batch, the logs do not agree
+		part.epochBefore = &epoch
+	}
+	lastEpoch, _ := op.request.Takeover.translate(v.host.log, part.LastFetchedEpoch)
+	return reader.ConfirmEndOfEpoch(lastEpoch)
+}
+
 func (op *fetchOp) lookAt(part *FetchPart, v *view, first bool, effects *effects) {
 	m := op.m
 	v.highWatermark, v.lastStableOffset, v.logStart = cluster.NoOffset, cluster.NoOffset, cluster.NoOffset
@@ -227,7 +256,7 @@ func (op *fetchOp) lookAt(part *FetchPart, v *view, first bool, effects *effects
 	v.withheld = op.isFollower() && m.throttles.withheldLocked(h, op.request.Replica)
 }
 
-// admitLocked checks one part, in the same order as Kafka's Partition.fetchRecords.
+// admitLocked checks one part, in the same order as Kafka's Partition.fetchRecords. It never reads a file: see lookWithDisk.
 func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	h := v.host
 	if err := h.usableLocked(); err != nil {
@@ -263,8 +292,7 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 			return kerr.StaleBrokerEpoch
 		}
 	}
-	var foreign bool
-	part.LastFetchedEpoch, foreign = op.request.Takeover.translate(h.log, part.LastFetchedEpoch)
+	lastEpoch, foreign := op.request.Takeover.translate(h.log, part.LastFetchedEpoch)
 	v.logStart = h.log.StartOffset()
 	if v.nearReader = op.nearReaderLocked(h, part.FetchOffset); v.nearReader != nil {
 		return nil // the nearer replica checks the rest
@@ -273,22 +301,22 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	if wouldWait {
 		return commitlog.ErrWouldWait
 	}
-	if part.LastFetchedEpoch != cluster.NoLeaderEpoch && !agrees {
-		if !op.inTask.Load() && !h.log.KnowsEndOfEpoch(part.LastFetchedEpoch) {
-			return commitlog.ErrWouldWait
+	if lastEpoch != cluster.NoLeaderEpoch && !agrees {
+		if err := op.reader(v, false).ConfirmEndOfEpoch(lastEpoch); err != nil {
+			return err
 		}
 		endOf, comparableFrom := (*commitlog.Log).EndOffsetForEpoch, v.logStart
 		if op.isFollower() { // before it deletes its records below the start, it learns whether this log has had them
 			endOf, comparableFrom = (*commitlog.Log).EndOffsetInHistory, 0
 		}
-		epoch, end := endOf(h.log, part.LastFetchedEpoch)
+		epoch, end := endOf(h.log, lastEpoch)
 		if op.isFollower() && epoch == cluster.NoLeaderEpoch { // the follower has a later epoch: it goes back to what both know
 			epoch, end = h.log.EndOffsetForEpoch(h.log.LatestEpoch())
 		}
 		if foreign { // only its end counts
-			epoch = part.LastFetchedEpoch
+			epoch = lastEpoch
 		}
-		diverging, err := partition.Divergence(part.LastFetchedEpoch, part.FetchOffset, comparableFrom, partition.EpochEnd{Epoch: epoch, End: end})
+		diverging, err := partition.Divergence(lastEpoch, part.FetchOffset, comparableFrom, partition.EpochEnd{Epoch: epoch, End: end})
 		if err != nil {
 			return err
 		}
@@ -313,11 +341,17 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 // know the follower's last epoch: it is later than the leader's. See follower.Position. The leader's own batch
 // before the offset then has the same epoch.
 func (op *fetchOp) agreesDespiteEpochCache(h *hosted, part *FetchPart) (agrees, wouldWait bool) {
-	if !op.isFollower() || part.LastFetchedEpoch <= h.log.LatestEpoch() {
+	if !op.hasLaterEpoch(h, part) {
 		return false, false
 	}
-	epoch, err := commitlog.Reader{Log: h.log, MayWait: op.inTask.Load()}.ReadEpoch(part.FetchOffset - 1)
-	return err == nil && epoch == part.LastFetchedEpoch, errors.Is(err, commitlog.ErrWouldWait)
+	if part.epochBefore == nil {
+		return false, true
+	}
+	return *part.epochBefore == part.LastFetchedEpoch, false
+}
+
+func (op *fetchOp) hasLaterEpoch(h *hosted, part *FetchPart) bool {
+	return op.isFollower() && part.LastFetchedEpoch > h.log.LatestEpoch()
 }
 
 // fetchProgress says whether a fetch can be answered before its time is over.
@@ -433,13 +467,9 @@ func (op *fetchOp) respond(parts []FetchPart, views []view) {
 		return
 	}
 	op.m.inTask(func() {
-		for i := range views {
-			if errors.Is(views[i].err, commitlog.ErrWouldWait) { // so that it reads without the partition's lock
-				views[i].host.log.EndOffsetForEpoch(parts[i].LastFetchedEpoch)
-			}
-		}
-		op.inTask.Store(true)
-		op.tryRespond(parts, op.lookAnew(parts), true)
+		parts, views := slices.Clone(parts), op.lookAnew(parts) // a goroutine that wakes the op may still read the parts
+		op.lookWithDisk(parts, views, false)
+		op.tryRespond(parts, views, true)
 	})
 }
 

@@ -217,6 +217,9 @@ func (f *follower) appendFetched(part fetcher.Fetched) (fetcher.Position, error)
 // truncation to a lower offset, a later fetch is out of range, which has the same effect.
 func (f *follower) truncateDiverging(part fetcher.Fetched) (fetcher.Position, error) {
 	leader := partition.EpochEnd{Epoch: cluster.LeaderEpoch(part.DivergingEpoch.Epoch), End: cluster.Offset(part.DivergingEpoch.EndOffset)}
+	if err := f.log.OwnReader().ConfirmEndOfEpoch(leader.Epoch); err != nil {
+		return part.From, err
+	}
 	localEpoch, localEnd := f.log.EndOffsetForEpoch(leader.Epoch)
 	local := partition.EpochEnd{Epoch: localEpoch, End: localEnd}
 	// The next fetch checks whether the logs agree below: it carries the last epoch.

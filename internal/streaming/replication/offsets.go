@@ -115,8 +115,8 @@ func (m *Manager) epochBegin(tp cluster.TopicPartition) ListOffsetsResult {
 const searchers = 16
 
 // ListOffsets calls done with a result for each of parts, possibly on another goroutine. replica is
-// cluster.ConsumerReplica, cluster.DebugReplica or a follower.
-func (m *Manager) ListOffsets(replica cluster.BrokerID, isolation int8, parts []ListOffsetsPart, done func([]ListOffsetsResult)) {
+// cluster.ConsumerReplica, cluster.DebugReplica or a follower. cancel ends the waits for the disk.
+func (m *Manager) ListOffsets(replica cluster.BrokerID, isolation int8, parts []ListOffsetsPart, done func([]ListOffsetsResult)) (cancel func()) {
 	results := make([]ListOffsetsResult, len(parts))
 	ticket, until := new(commitlog.Ticket), m.background.Now().Add(tierSearchTimeout)
 	m.ReadEach(len(parts), searchers, func(i int, mayWait bool) error {
@@ -127,6 +127,7 @@ func (m *Manager) ListOffsets(replica cluster.BrokerID, isolation int8, parts []
 		}
 		return results[i].Err
 	}, func() { done(results) })
+	return ticket.Leave
 }
 
 // ReadEach calls read with 0 to count-1, and then done, without making its caller wait for a
@@ -234,23 +235,35 @@ func (h *hosted) followsDamage(at cluster.Offset, found bool) bool {
 func (m *Manager) EndOffsetForLeaderEpoch(parts []EndOffsetPart) []EndOffsetResult {
 	results := make([]EndOffsetResult, len(parts))
 	for i := range parts {
-		results[i] = EndOffsetResult{Epoch: cluster.NoLeaderEpoch, EndOffset: cluster.NoOffset}
-		h, err := m.leaderAccess(parts[i].TP, parts[i].CurrentLeaderEpoch)
-		if err != nil {
-			results[i].Err = err
-			continue
-		}
-		endOf := h.log.EndOffsetForEpoch
-		if parts[i].InHistory {
-			endOf = h.log.EndOffsetInHistory
-		}
-		own, foreign := parts[i].Takeover.translate(h.log, parts[i].LeaderEpoch)
-		results[i].Epoch, results[i].EndOffset = endOf(own)
-		if foreign {
-			results[i].Epoch = parts[i].LeaderEpoch
-		}
+		results[i] = m.endOfEpoch(&parts[i])
 	}
 	return results
+}
+
+func (m *Manager) endOfEpoch(part *EndOffsetPart) EndOffsetResult {
+	failed := func(err error) EndOffsetResult {
+		return EndOffsetResult{Err: err, Epoch: cluster.NoLeaderEpoch, EndOffset: cluster.NoOffset}
+	}
+	h, err := m.leaderAccess(part.TP, part.CurrentLeaderEpoch)
+	if err != nil {
+		return failed(err)
+	}
+	reader, endOf := h.log.ClientReader(), h.log.EndOffsetForEpoch
+	if part.InHistory {
+		reader, endOf = h.log.OwnReader(), h.log.EndOffsetInHistory
+	}
+	asked, foreign := part.Takeover.translate(h.log, part.LeaderEpoch)
+	if err := reader.ConfirmEndOfEpoch(asked); err != nil {
+		return failed(err)
+	}
+	epoch, end := endOf(asked)
+	if _, err := m.leaderAccess(part.TP, part.CurrentLeaderEpoch); err != nil { // the role may have ended during a wait for the disk
+		return failed(err)
+	}
+	if foreign {
+		epoch = part.LeaderEpoch
+	}
+	return EndOffsetResult{Epoch: epoch, EndOffset: end}
 }
 
 // ReadLocal reads a partition that this broker leads, for a coordinator that loads its state. It

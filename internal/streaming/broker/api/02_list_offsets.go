@@ -78,9 +78,10 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 			parts = append(parts, part)
 		}
 	}
-	h.replicas.ListOffsets(cluster.BrokerID(body.ReplicaID), body.IsolationLevel, parts, func(results []replication.ListOffsetsResult) {
+	cancel := h.replicas.ListOffsets(cluster.BrokerID(body.ReplicaID), body.IsolationLevel, parts, func(results []replication.ListOffsetsResult) {
 		h.answerListOffsets(request, results, refused)
 	})
+	request.OnClose(cancel)
 }
 
 func (h *partitionHandlers) answerListOffsets(request *wire.Request, results []replication.ListOffsetsResult, refused map[int]error) {

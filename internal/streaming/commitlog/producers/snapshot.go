@@ -151,7 +151,10 @@ func (t *Table) Clear() { t.producers, t.transactions = nil, nil }
 // batch for each producer, and ours has all batches in the window.
 type Earlier struct {
 	Before cluster.Offset // where the oldest known batch begins
-	of     *producer
+	of     *producer      // only Complete uses it: the table may change during the search
+	id     int64
+	epoch  int16
+	wanted int
 	found  []Batch
 }
 
@@ -168,26 +171,30 @@ func (t *Table) Lacking(batch record.Batch) *Earlier {
 	if behind := record.SubtractSequence(oldest.firstSequence(), batch.BaseSequence()); behind == 0 || behind >= carriedSpan {
 		return nil
 	}
-	return &Earlier{Before: oldest.FirstOffset(), of: p}
+	return &Earlier{Before: oldest.FirstOffset(), of: p, id: p.id, epoch: p.epoch, wanted: int(p.lacking)}
 }
 
 // Collect adds a batch of the log, if it belongs there. Batches may come in any order, and repeatedly.
 func (e *Earlier) Collect(header record.Batch) {
-	own := header.ProducerID() == e.of.id && header.ProducerEpoch() == e.of.epoch
+	own := header.ProducerID() == e.id && header.ProducerEpoch() == e.epoch
 	if !own || header.Control() || header.BaseSequence() == record.NoSequence || header.LastOffset() >= e.Before {
 		return
 	}
 	at, known := slices.BinarySearchFunc(e.found, header.LastOffset(), func(b Batch, last cluster.Offset) int { return cmp.Compare(b.LastOffset, last) })
 	if !known {
 		e.found = slices.Insert(e.found, at, batchOf(header))
-		e.found = e.found[max(len(e.found)-int(e.of.lacking), 0):]
+		e.found = e.found[max(len(e.found)-e.wanted, 0):]
 	}
 }
 
 // Enough reports whether still earlier batches are of no use.
 func (e *Earlier) Enough() bool {
-	return len(e.found) == int(e.of.lacking) || (len(e.found) > 0 && e.found[0].firstSequence() == 0)
+	return len(e.found) == e.wanted || (len(e.found) > 0 && e.found[0].firstSequence() == 0)
 }
 
 // Complete gives the collected batches to the producer, which then lacks none.
-func (e *Earlier) Complete() { e.of.carried, e.of.lacking = append(e.found, e.of.carried...), 0 }
+func (e *Earlier) Complete() {
+	if p := e.of; p.lacking > 0 && p.epoch == e.epoch {
+		p.carried, p.lacking = append(e.found, p.carried...), 0
+	}
+}
