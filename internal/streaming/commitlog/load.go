@@ -26,6 +26,7 @@ type loader struct {
 	checker   *checker
 
 	tiered       func(topic string) bool // Config.Tiered
+	knownEnds    knownEnds               // of its directory
 	found        []fs.DirEntry           // the folder before anything was changed
 	checkpointed []epochEntry            // as the epoch checkpoint was found
 	reindexed    []*segment              // these got new offset and time indexes, and no replay
@@ -211,7 +212,12 @@ func (l *loader) fitEpochs(known bool) error {
 	if l.mayHaveRemote() {                // all epochs decide which copies belong to the log
 		from = l.published.start
 	}
-	l.checker.confirmedEpochs.reset(max(from, 0))
+	from = max(from, 0)
+	confirmed := l.checker.confirmedEpochs.firstMissing(from) > l.published.end // see recognizes
+	l.checker.confirmedEpochs.reset(from)
+	if confirmed {
+		return nil
+	}
 	return l.checker.checkEpochs(from)
 }
 
@@ -450,6 +456,9 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 			return nil, 0, err
 		}
 		if clean && last && !damaged {
+			if l.recognizes(s, recoveryPoint) {
+				return segments, recoveryPoint, nil
+			}
 			if end, err = l.endOfSegment(s); err == nil && end != recoveryPoint && recoveryPoint > s.base {
 				// A clean stop leaves the recovery point at the log's end.
 				err = suspect(s, "it ends at offset %d where the recovery point says %d", end, recoveryPoint)

@@ -213,8 +213,9 @@ func (m *Manager) loadAll(d *logdir.Directory) error {
 	began := m.config.Now()
 	var group errgroup.Group
 	threads := max(m.config.RecoveryThreads, 1)
+	var ends knownEnds
 	if d.CleanShutdown {
-		threads = max(threads, m.threads(loadingThreads))
+		threads, ends = max(threads, m.threads(loadingThreads)), readKnownEnds(d)
 	}
 	group.SetLimit(threads)
 	for l := range m.keepers[d].logs {
@@ -223,7 +224,9 @@ func (m *Manager) loadAll(d *logdir.Directory) error {
 			recoveryPoint, _ := d.RecoveryPoints.Get(tp)
 			start, _ := d.StartOffsets.Get(tp)
 			highWatermark, _ := d.HighWatermarks.Get(tp)
-			if err := m.newLoader(l).load(d.CleanShutdown, recoveryPoint, start, highWatermark); err != nil {
+			loader := m.newLoader(l)
+			loader.knownEnds = ends
+			if err := loader.load(d.CleanShutdown, recoveryPoint, start, highWatermark); err != nil {
 				return fmt.Errorf("cannot load log %s: %w", l.location.path(), err)
 			}
 			return nil
@@ -517,6 +520,7 @@ func (m *Manager) closeClean() error {
 		if full {
 			break
 		}
+		m.keepers[d].writeKnownEnds()
 		failures.errs = append(failures.errs, d.MarkClean())
 	}
 	return errors.Join(slices.DeleteFunc(failures.errs, vfs.IsFull)...)

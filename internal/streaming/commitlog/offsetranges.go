@@ -45,6 +45,13 @@ func (r *offsetRanges) firstMissing(from cluster.Offset) cluster.Offset {
 	return from
 }
 
+// endlessFrom returns the offset from which all are in the set, which has been reset before.
+func (r *offsetRanges) endlessFrom() cluster.Offset {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ranges[len(r.ranges)-1].from
+}
+
 // add adds a range, unless the set was reset since generation.
 func (r *offsetRanges) add(generation uint64, added offsetRange) {
 	r.mu.Lock()

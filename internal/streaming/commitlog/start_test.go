@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -64,11 +65,38 @@ func TestAStartDoesNotCostWhatIsStored(t *testing.T) {
 	}
 	stopped, killed := electedOften(t, 5)
 	largeStopped, largeKilled := electedOften(t, 50)
+	if own := cost(largeStopped.Clone()); own[0] > 0 {
+		t.Errorf("reads and bytes after our own stop: %v", own)
+	}
+	for _, disk := range []*vfs.Mem{stopped, largeStopped} { // as after Apache's
+		must.NoError(t, disk.Remove(testDir+"/"+knownEndsName))
+	}
 	if small, large := cost(stopped), cost(largeStopped); small != large || small[0] > 6 {
 		t.Errorf("reads and bytes after a stop: %v, and %v for ten times the records", small, large)
 	}
 	if small, large := cost(killed), cost(largeKilled); small != large {
 		t.Errorf("reads and bytes after a kill: %v, and %v for ten times the records", small, large)
+	}
+}
+
+// Damage changes neither the size of a file nor its time, so the start does not read the last batch.
+func TestDamageAtAKnownEndIsNotServed(t *testing.T) {
+	batch := batchOf(t, record.DefaultOptions(), 1, "x")
+	for at := 1; at <= len(batch); at++ {
+		synctest.Test(t, func(t *testing.T) { // its time stands still
+			disk := vfs.NewMem()
+			m := openManager(t, testConfig(disk, testDir))
+			l := openLog(t, m, DefaultLogConfig())
+			mustAppend(t, l, batch)
+			mustAppend(t, l, batch)
+			must.NoError(t, m.Close(true))
+			flip(t, disk, l.published.active().log.path(), int64(2*len(batch)-at), 2)
+			l = reopened(t, disk)
+			_, err := l.Read(1, 1<<20, 2, true)
+			if !errors.Is(err, ErrCorrupt) || l.EndOffset() != 2 {
+				t.Errorf("byte %d: the log ends at %d, and a read returns %v", len(batch)-at, l.EndOffset(), err)
+			}
+		})
 	}
 }
 
