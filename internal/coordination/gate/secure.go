@@ -74,6 +74,9 @@ func peek(ctx context.Context, conn net.Conn) (*peekedConn, error) {
 	return &peekedConn{conn, first}, err
 }
 
+// NetConn returns the socket, so that a handshake can tell whether its client has left.
+func (c *peekedConn) NetConn() net.Conn { return c.Conn }
+
 func (c *peekedConn) Read(b []byte) (int, error) {
 	if len(c.first) == 0 || len(b) == 0 {
 		return c.Conn.Read(b)

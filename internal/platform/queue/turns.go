@@ -79,10 +79,26 @@ func (t *Turns) leave(line *[]*waiter, w *waiter) bool {
 		return false
 	}
 	if at == 0 && line == &t.fresh {
-		t.gaveUp, t.patience = time.Now(), time.Since(w.since)
+		t.giveUpLocked(w.since)
 	}
 	*line = slices.Delete(*line, at, at+1)
 	return true
+}
+
+// TooLate is for a goroutine that finds in its first turn that its client has given up. since is when it began to wait.
+func (t *Turns) TooLate(since time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.giveUpLocked(since)
+}
+
+// giveUpLocked only lowers the patience while an overload lasts: those that were passed over may have left long ago.
+func (t *Turns) giveUpLocked(since time.Time) {
+	now := time.Now()
+	if waited := now.Sub(since); waited < t.patience || now.Sub(t.gaveUp) >= 2*t.patience {
+		t.patience = waited
+	}
+	t.gaveUp = now
 }
 
 // Done ends a turn.

@@ -31,8 +31,15 @@ func TestBegunWorkGoesFirstAndTheRestInOrder(t *testing.T) {
 	})
 }
 
-// Each client needs two turns with a round trip between them, and gives up after a second.
+// Each client needs two turns with a round trip between them, and gives up after a second. A server may learn
+// that only in the client's turn, and have a later limit of its own.
 func TestThreeTimesTheCapacity(t *testing.T) {
+	for _, limit := range []time.Duration{time.Second, 1300 * time.Millisecond, 10 * time.Second} {
+		overload(t, limit)
+	}
+}
+
+func overload(t *testing.T, limit time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		const step, capacity = 15 * time.Millisecond, 500
 		turns := Turns{Limit: 1}
@@ -40,17 +47,23 @@ func TestThreeTimesTheCapacity(t *testing.T) {
 		var clients sync.WaitGroup
 		for range 3 * capacity {
 			clients.Go(func() {
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				began := time.Now()
+				ctx, cancel := context.WithTimeout(t.Context(), limit)
 				defer cancel()
 				for _, begun := range []bool{false, true} {
 					if !turns.Wait(ctx.Done(), begun) {
+						return
+					}
+					if !begun && time.Since(began) >= time.Second {
+						turns.TooLate(began)
+						turns.Done()
 						return
 					}
 					time.Sleep(step)
 					turns.Done()
 					time.Sleep(3 * step)
 				}
-				if ctx.Err() == nil {
+				if time.Since(began) < time.Second {
 					served.Add(1)
 				}
 			})
@@ -58,7 +71,7 @@ func TestThreeTimesTheCapacity(t *testing.T) {
 		}
 		clients.Wait()
 		if served.Load() < capacity*95/100 {
-			t.Errorf("%d clients were served in the time for %d", served.Load(), capacity)
+			t.Errorf("limit %v: %d clients were served in the time for %d", limit, served.Load(), capacity)
 		}
 		if !turns.Try() || turns.Try() {
 			t.Error("there is not exactly one turn after the load")

@@ -8,6 +8,7 @@ import (
 	"net"
 	"runtime"
 	"sync/atomic"
+	"time"
 
 	"understudy/internal/platform/processor"
 	"understudy/internal/platform/queue"
@@ -49,11 +50,13 @@ func (h *handshaking) Read(b []byte) (int, error) {
 	if h.ctx == nil || err != nil {
 		return n, err
 	}
+	arrived := time.Now()
 	if !computing.Wait(h.ctx.Done(), h.begun) {
 		return 0, h.ctx.Err() // with the bytes, the handshake would compute without a place
 	}
 	h.placed.Store(true)
 	if !h.begun && socket.ClosedByPeer(h.Conn) { // it has given up in the line
+		computing.TooLate(arrived)
 		return 0, io.EOF
 	}
 	h.begun = true
