@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/bench/rig"
@@ -21,6 +22,7 @@ const (
 	largeTopic    = "large"
 	largeDisks    = 4
 	largeBatchKiB = 16
+	largeRead     = 4 * time.Millisecond
 	largeSession  = 10 * time.Second
 )
 
@@ -28,8 +30,9 @@ func largeCommand() *cobra.Command {
 	var options runOptions
 	partitions, batches := 4000, 8
 	cmd := benchmark("large", "Count what the start of a large broker costs after a reboot (needs root)", &options, func(ctx context.Context, r *run) error {
-		fmt.Printf("%d partitions on %d disks with empty caches, until the broker serves; KiB and reads of the devices are for one partition\n\n", partitions, largeDisks)
-		fmt.Printf("%-24s %-26s %10s %8s %9s %8s %11s\n", "", "after", "stored KiB", "reads", "read KiB", "threads", "memory MiB")
+		fmt.Printf("%d partitions on %d disks with empty caches and %v for a read, until the broker serves\n", partitions, largeDisks, largeRead)
+		fmt.Print("KiB and reads of the devices are for one partition\n\n")
+		fmt.Printf("%-24s %-26s %10s %8s %9s %8s %11s %8s\n", "", "after", "stored KiB", "reads", "read KiB", "threads", "memory MiB", "seconds")
 		return r.each("large", func(dir string, program *fleet.Program) error {
 			return (&largeBroker{run: r, partitions: partitions}).measure(ctx, dir, program, batches)
 		})
@@ -42,16 +45,22 @@ func largeCommand() *cobra.Command {
 	return cmd
 }
 
-// largeBroker is a broker on disks that count their reads.
+// largeBroker is a broker on slow disks that count their reads.
 type largeBroker struct {
 	run        *run
 	node       *fleet.Node
+	program    *fleet.Program // for its next start
 	disks      []rig.Disk
+	slow       rig.SlowDisks
 	partitions int
 	batches    int // in each partition
 }
 
-func (b *largeBroker) measure(ctx context.Context, dir string, program *fleet.Program, batches int) error {
+func (b *largeBroker) measure(ctx context.Context, dir string, program *fleet.Program, batches int) (err error) {
+	if b.slow, err = rig.NewSlowDisks(); err != nil {
+		return err
+	}
+	defer b.slow.Remove()
 	var paths []string
 	for i := range largeDisks {
 		disk, err := rig.MountDisk(ctx, filepath.Join(dir, fmt.Sprint("disk", i)))
@@ -66,7 +75,7 @@ func (b *largeBroker) measure(ctx context.Context, dir string, program *fleet.Pr
 	options.BrokerProperties["log.dirs"] = strings.Join(paths, ",")
 	options.BrokerProperties["zookeeper.session.timeout.ms"] = fmt.Sprint(largeSession.Milliseconds())
 	return withFleet(ctx, options, func(f *fleet.Fleet) error {
-		b.node = f.Brokers[0]
+		b.node, b.program = f.Brokers[0], program
 		for _, size := range []int{batches, 10 * batches} {
 			if err := b.stopAndKill(ctx, size); err != nil {
 				return err
@@ -78,7 +87,7 @@ func (b *largeBroker) measure(ctx context.Context, dir string, program *fleet.Pr
 		if err := b.node.Stop(ctx); err != nil {
 			return err
 		}
-		b.node.Use(b.run.programs[0])
+		b.program = b.run.programs[0]
 		return b.reboot(ctx, "a stop of Apache's broker")
 	})
 }
@@ -95,7 +104,7 @@ func (b *largeBroker) stopAndKill(ctx context.Context, batches int) error {
 		return err
 	}
 	b.node.Kill()
-	if !b.node.Program().IsUnderstudy() { // it exits if it finds its old registration
+	if !b.program.IsUnderstudy() { // it exits if it finds its old registration
 		if err := fleet.Sleep(ctx, largeSession+time.Second); err != nil {
 			return err
 		}
@@ -113,6 +122,9 @@ func (b *largeBroker) growTo(ctx context.Context, batches int) error {
 	defer client.Close()
 	if b.batches == 0 {
 		err = trial.CreateTopic(ctx, client, largeTopic, slices.Repeat([][]int32{{1}}, b.partitions), nil)
+		if errors.Is(err, kerr.RequestTimedOut) { // the broker continues, and the producer waits for it
+			err = nil
+		}
 	}
 	value, records := make([]byte, largeBatchKiB<<10), make([]*kgo.Record, b.partitions)
 	for ; err == nil && b.batches < batches; b.batches++ {
@@ -127,10 +139,12 @@ func (b *largeBroker) growTo(ctx context.Context, batches int) error {
 // reboot starts the broker with empty caches, and prints a row.
 func (b *largeBroker) reboot(ctx context.Context, after string) error {
 	for _, disk := range b.disks {
-		if err := disk.Remount(ctx); err != nil {
+		if err := errors.Join(disk.Remount(ctx), b.slow.Limit(disk, largeRead)); err != nil {
 			return err
 		}
 	}
+	b.node.Use(b.slow.For(b.program))
+	began := time.Now()
 	readsBefore, bytesBefore, err := rig.Reads(b.disks)
 	if err = errors.Join(err, b.node.Start(ctx)); err != nil {
 		return err
@@ -142,7 +156,7 @@ func (b *largeBroker) reboot(ctx context.Context, after string) error {
 		return err
 	}
 	each := func(total int64) float64 { return float64(total) / float64(b.partitions) }
-	fmt.Printf("%-24s %-26s %10d %8.1f %9.0f %8d %11d\n", b.run.nameOf(b.node.Program()), after, b.batches*largeBatchKiB,
-		each(reads-readsBefore), each(bytes-bytesBefore)/1024, threads, memory>>10)
+	fmt.Printf("%-24s %-26s %10d %8.1f %9.0f %8d %11d %8.0f\n", b.run.nameOf(b.program), after, b.batches*largeBatchKiB,
+		each(reads-readsBefore), each(bytes-bytesBefore)/1024, threads, memory>>10, time.Since(began).Seconds())
 	return nil
 }

@@ -36,11 +36,17 @@ func (d Disk) Flush(ctx context.Context) error { return Command(ctx, "sync -f "+
 
 // Remount empties the disk's caches, as a reboot does. Its read-ahead becomes the usual 128 KiB.
 func (d Disk) Remount(ctx context.Context) error {
-	if err := commands(ctx, "umount "+string(d), d.mount()); err != nil {
+	device, err := d.device()
+	if err = errors.Join(err, Command(ctx, "umount "+string(d))); err != nil {
 		return err
 	}
-	device, err := d.device()
-	if err != nil {
+	if _, err := os.Stat("/sys/fs/ext4/" + filepath.Base(device)); err == nil {
+		return fmt.Errorf("another mount namespace keeps the caches of %s: run this with unshare --mount", d)
+	}
+	if err := Command(ctx, d.mount()); err != nil {
+		return err
+	}
+	if device, err = d.device(); err != nil {
 		return err
 	}
 	return Command(ctx, "blockdev --setra 256 "+device)
@@ -56,19 +62,25 @@ func (d Disk) device() (string, error) {
 	return "", cmp.Or(err, fmt.Errorf("%s is not mounted", d))
 }
 
+// attribute returns what the kernel says of the disk's device.
+func (d Disk) attribute(name string) (string, error) {
+	device, err := d.device()
+	if err != nil {
+		return "", err
+	}
+	text, err := os.ReadFile(filepath.Join("/sys/block", filepath.Base(device), name))
+	return strings.TrimSpace(string(text)), err
+}
+
 // Reads adds up the counters of the disks' devices. Only differences without a Remount between them have a meaning.
 func Reads(disks []Disk) (count, bytes int64, err error) {
 	for _, d := range disks {
-		device, err := d.device()
-		if err != nil {
-			return 0, 0, err
-		}
-		text, err := os.ReadFile("/sys/block/" + filepath.Base(device) + "/stat")
+		text, err := d.attribute("stat")
 		if err != nil {
 			return 0, 0, err
 		}
 		var reads, merged, sectors int64
-		if _, err := fmt.Sscan(string(text), &reads, &merged, &sectors); err != nil {
+		if _, err := fmt.Sscan(text, &reads, &merged, &sectors); err != nil {
 			return 0, 0, err
 		}
 		count, bytes = count+reads, bytes+sectors*512

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"understudy/internal/tools/fleet"
 )
@@ -25,26 +26,75 @@ func WithMemory(program *fleet.Program, bytes int) *fleet.Program {
 	})
 }
 
-// cgroup is the folder of a control group with a quota of processor time.
+// cgroup is the folder of a control group with a limit.
 type cgroup string
 
-func newCgroup(processors float64) (cgroup, error) {
-	const periodMicros = 100_000 // the kernel's default
-	parent, file := "/sys/fs/cgroup/cpu", "cpu.cfs_quota_us"
-	if _, err := os.Stat(filepath.Join(parent, file)); err != nil { // version 2
-		parent, file = "/sys/fs/cgroup", "cpu.max"
+const cgroupRoot = "/sys/fs/cgroup"
+
+// newCgroup makes a group. In version 1, each controller has its own hierarchy, and other names for its files.
+func newCgroup(controller string) (group cgroup, version1 bool, err error) {
+	parent := cgroupRoot
+	if _, err := os.Stat(filepath.Join(cgroupRoot, controller, "tasks")); err == nil {
+		parent, version1 = filepath.Join(cgroupRoot, controller), true
 	}
 	dir, err := os.MkdirTemp(parent, "understudy-rig-")
+	return cgroup(dir), version1, err
+}
+
+func (c cgroup) set(name string, value any) error {
+	file, err := os.OpenFile(filepath.Join(string(c), name), os.O_WRONLY, 0) // only the kernel may create it
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprint(file, value)
+	return errors.Join(err, file.Close())
+}
+
+func withProcessors(processors float64) (cgroup, error) {
+	const periodMicros = 100_000 // the kernel's default
+	group, version1, err := newCgroup("cpu")
 	if err != nil {
 		return "", err
 	}
-	quota, err := os.OpenFile(filepath.Join(dir, file), os.O_WRONLY, 0) // only the kernel may create it
-	if err != nil {
-		return cgroup(dir), err
+	file := "cpu.max"
+	if version1 {
+		file = "cpu.cfs_quota_us"
 	}
-	_, err = fmt.Fprint(quota, int(processors*periodMicros))
-	return cgroup(dir), errors.Join(err, quota.Close())
+	return group, group.set(file, int(processors*periodMicros))
 }
+
+// SlowDisks lets some programs read no faster than from disks that take a time for each read, one after the other.
+type SlowDisks struct {
+	group    cgroup
+	version1 bool
+}
+
+// NewSlowDisks begins without a limit. The caller calls Remove when the programs have ended.
+func NewSlowDisks() (SlowDisks, error) {
+	group, version1, err := newCgroup("blkio")
+	return SlowDisks{group, version1}, err
+}
+
+// For returns a program to which the limits apply.
+func (s SlowDisks) For(program *fleet.Program) *fleet.Program {
+	return Prefixed(program, s.group.enter)
+}
+
+// Limit sets the time for a read of a disk, of at most a second, until its next Remount.
+func (s SlowDisks) Limit(d Disk, read time.Duration) error {
+	numbers, err := d.attribute("dev")
+	if err != nil {
+		return err
+	}
+	perSecond := int64(time.Second / read)
+	if s.version1 {
+		return s.group.set("blkio.throttle.read_iops_device", fmt.Sprintf("%s %d", numbers, perSecond))
+	}
+	return s.group.set("io.max", fmt.Sprintf("%s riops=%d", numbers, perSecond))
+}
+
+// Remove ends the limits.
+func (s SlowDisks) Remove() { s.group.remove() }
 
 func (c cgroup) enter(string) []string {
 	return []string{"sh", "-c", `echo 0 > "$0/cgroup.procs" && exec "$@"`, string(c)}
@@ -55,7 +105,7 @@ func (c cgroup) remove() { _ = os.Remove(string(c)) }
 // limitProcessors changes the options of a fleet, so that each broker runs in a cgroup of its own.
 func (r *Rig) limitProcessors(options *fleet.Options) error {
 	for range options.Brokers {
-		group, err := newCgroup(r.options.Processors)
+		group, err := withProcessors(r.options.Processors)
 		r.cgroups = append(r.cgroups, group)
 		if err != nil {
 			return fmt.Errorf("limit the processor time: %w", err)
