@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"understudy/internal/platform/descriptors"
+	"understudy/internal/platform/processor"
 	"understudy/internal/platform/socket"
 )
 
@@ -78,6 +79,7 @@ func (g *Gate) Serve(listener net.Listener, security *Security, serve func(conn 
 		_ = listener.Close()
 		return
 	}
+	var intake processor.Intake
 	for pause := time.Duration(0); ; {
 		conn, err := g.accept(listener)
 		switch {
@@ -91,6 +93,7 @@ func (g *Gate) Serve(listener net.Listener, security *Security, serve func(conn 
 			default:
 				handshakes.Go(func() { g.secure(security, conn, leave, serve) })
 			}
+			intake.Accepted()
 		case errors.Is(err, net.ErrClosed):
 			return
 		default: // usually out of file descriptors, which is temporary

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"time"
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
+	"understudy/internal/platform/socket"
 )
 
 const (
@@ -53,6 +55,34 @@ func (c *conn) greet() error {
 	_ = c.net.SetReadDeadline(time.Time{})
 	if c.server.beginsLocal(&h.request) {
 		return c.attachLocal(h)
+	}
+	if h.request.SessionID == 0 && !h.request.HasFastExpiry {
+		return c.attachInTurn(h)
+	}
+	return c.attach(h)
+}
+
+// newSessionsMax is how many new sessions may be on their way through the log.
+const newSessionsMax = 128
+
+// attachInTurn admits new clients no faster than the log serves those that have a session. Otherwise a slow disk
+// would write only for clients that have left. Brokers and clients that return do not wait.
+func (c *conn) attachInTurn(h *handshake) error {
+	turns, arrived := &c.server.newSessions, time.Now()
+	if turns.Try() {
+		defer turns.Done()
+		return c.attach(h)
+	}
+	limit := time.AfterFunc(c.outcomeWait(c.server.sessionTimeout(&h.request)), func() { c.close(errNoOutcome.Error()) })
+	admitted := turns.Wait(c.done, false)
+	limit.Stop()
+	if !admitted {
+		return net.ErrClosed
+	}
+	defer turns.Done()
+	if socket.ClosedByPeer(c.net) {
+		turns.TooLate(arrived)
+		return io.EOF
 	}
 	return c.attach(h)
 }

@@ -24,6 +24,7 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/watch"
 	"understudy/internal/coordination/znode"
+	"understudy/internal/platform/queue"
 	"understudy/internal/security/kerberos"
 )
 
@@ -113,6 +114,8 @@ const (
 
 // Server serves clients of one ensemble member.
 type Server struct {
+	newSessions queue.Turns // see attachInTurn
+
 	config Config
 	log    *slog.Logger
 	member Member
@@ -196,6 +199,7 @@ func New(config Config) (*Server, error) {
 			s.warn("zookeeper client refused", "client", from, "err", err)
 		},
 	})
+	s.newSessions.Limit = newSessionsMax
 	s.watches.table = watch.New[*conn]()
 	s.mu.conns = make(map[*conn]struct{})
 	s.mu.sessions = make(map[jute.SessionID]*conn)

@@ -663,3 +663,33 @@ func TestOptionsWaitForAllMembers(t *testing.T) {
 		t.Errorf("after the upgrade: %v", p.Err)
 	}
 }
+
+func TestOnlyNewClientsWaitForASlowLog(t *testing.T) {
+	s, member, addr := start(t, Config{})
+	known := open(t, addr).session
+	member.hold(true)
+	var clients []*raw
+	connect := func(request jute.ConnectRequest) {
+		r := dialRaw(t, addr)
+		request.TimeoutMs, request.Password, request.HasReadOnly = 40_000, known.Password, true
+		r.send(request.Append(nil))
+		clients = append(clients, r)
+	}
+	for range newSessionsMax + 5 {
+		connect(jute.ConnectRequest{})
+	}
+	eventually(t, "five wait", func() bool { return s.newSessions.Waiting() == 5 })
+	connect(jute.ConnectRequest{SessionID: known.SessionID})
+	connect(jute.ConnectRequest{HasFastExpiry: true, GraceMs: 1})
+	eventually(t, "a client that returns and a broker pass", func() bool {
+		member.mu.Lock()
+		defer member.mu.Unlock()
+		return len(member.queue) == newSessionsMax+2
+	})
+	member.hold(false)
+	for _, r := range clients {
+		if _, err := r.frame(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -12,7 +12,7 @@ import (
 //
 //   - Work that has had a turn goes before work that has had none.
 //   - Other work gets its turns in the order of arrival, until the first in line gives up. The next ones are
-//     about to give up, too, and would not finish. So for a while, those that have waited half as long go first.
+//     about to give up, too, and would not finish. So for a while, those that have waited a quarter as long go first.
 //
 // The line is not bounded itself: each element is a goroutine of the user.
 type Turns struct {
@@ -125,7 +125,7 @@ func (t *Turns) nextFreshLocked() int {
 	if now.Sub(t.gaveUp) >= t.patience {
 		return 0
 	}
-	return sort.Search(len(t.fresh)-1, func(i int) bool { return now.Sub(t.fresh[i].since) <= t.patience/2 })
+	return sort.Search(len(t.fresh)-1, func(i int) bool { return now.Sub(t.fresh[i].since) <= t.patience/4 })
 }
 
 // Waiting returns the length of the line.

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/platform/descriptors"
+	"understudy/internal/platform/processor"
 	"understudy/internal/platform/socket"
 )
 
@@ -204,6 +205,7 @@ func (s *Server) Serve(listener net.Listener, listenerName string) {
 }
 
 func (s *Server) acceptLoop(listener net.Listener, listenerName string) {
+	var intake processor.Intake
 	for {
 		accept := descriptors.Accept
 		if s.protected(listenerName) {
@@ -222,6 +224,7 @@ func (s *Server) acceptLoop(listener net.Listener, listenerName string) {
 		if s.inTime(accepted, listenerName) {
 			s.adopt(accepted, listenerName)
 		}
+		intake.Accepted()
 	}
 }
 
