@@ -22,14 +22,16 @@ type Turns struct {
 	taken        int       // Limit while any goroutine waits
 	begun, fresh []*waiter // each in the order of arrival
 	arrivals     uint64
+	closed       bool
 	gaveUp       time.Time     // when the first in line last did
 	patience     time.Duration // how long it had waited
 }
 
 type waiter struct {
-	number uint64
-	since  time.Time
-	turn   chan struct{} // closed when the waiter has left the line with a turn
+	number   uint64
+	since    time.Time
+	mayLeave bool
+	turn     chan bool // receives once, when the waiter is taken out of the line: whether it has a turn
 }
 
 // Try takes a turn if one is free.
@@ -54,23 +56,27 @@ func (t *Turns) Wait(gone <-chan struct{}, begun bool) bool {
 		t.mu.Unlock()
 		return true
 	}
+	if t.closed && gone != nil {
+		t.mu.Unlock()
+		return false
+	}
 	line := &t.fresh
 	if begun {
 		line = &t.begun
 	}
 	t.arrivals++
-	w := &waiter{number: t.arrivals, since: time.Now(), turn: make(chan struct{})}
+	w := &waiter{number: t.arrivals, since: time.Now(), mayLeave: gone != nil, turn: make(chan bool, 1)}
 	*line = append(*line, w)
 	t.mu.Unlock()
 	select {
-	case <-w.turn:
-		return true
+	case granted := <-w.turn:
+		return granted
 	case <-gone:
-		return !t.leave(line, w)
+		return !t.leave(line, w) && <-w.turn
 	}
 }
 
-// leave returns false if the waiter has got its turn in the meantime.
+// leave returns false if the waiter has been taken out of the line in the meantime.
 func (t *Turns) leave(line *[]*waiter, w *waiter) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -116,7 +122,7 @@ func (t *Turns) Done() {
 }
 
 func grant(line []*waiter, at int) []*waiter {
-	close(line[at].turn)
+	line[at].turn <- true
 	return slices.Delete(line, at, at+1)
 }
 
@@ -126,6 +132,20 @@ func (t *Turns) nextFreshLocked() int {
 		return 0
 	}
 	return sort.Search(len(t.fresh)-1, func(i int) bool { return now.Sub(t.fresh[i].since) <= t.patience/4 })
+}
+
+// Close is for a stop. Present and later waits end as if their channel gone were closed, unless that is nil.
+func (t *Turns) Close() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.closed = true
+	mayLeave := func(w *waiter) bool { return w.mayLeave }
+	for _, w := range slices.Concat(t.begun, t.fresh) {
+		if w.mayLeave {
+			w.turn <- false
+		}
+	}
+	t.begun, t.fresh = slices.DeleteFunc(t.begun, mayLeave), slices.DeleteFunc(t.fresh, mayLeave)
 }
 
 // Waiting returns the length of the line.

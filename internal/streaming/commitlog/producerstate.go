@@ -223,7 +223,7 @@ func (r Reader) FindEarlierBatches(retry Validated) error {
 		}
 		return err
 	})
-	if err != nil && !errors.Is(err, kerr.KafkaStorageError) {
+	if err != nil && !errors.Is(err, errNoTurn) && !errors.Is(err, kerr.KafkaStorageError) {
 		return ps.location.readError(err)
 	}
 	return err

@@ -26,6 +26,9 @@ func (r Reader) OffsetForTimestamp(timestampMs int64) (found TimestampOffset, ok
 	return found, ok, err
 }
 
+// errNoTurn reaches a client only if the broker stops.
+var errNoTurn = fmt.Errorf("commitlog: the read has left its line: %w", kerr.NotLeaderForPartition)
+
 // search runs work that can read any segment, in a turn.
 func (r Reader) search(f func() error) error {
 	if !r.MayWait {
@@ -33,7 +36,7 @@ func (r Reader) search(f func() error) error {
 	}
 	turn, ok := r.takeTurn(notCached)
 	if !ok {
-		return kerr.RequestTimedOut
+		return errNoTurn
 	}
 	defer turn.end()
 	return r.retryAfterScan(f)

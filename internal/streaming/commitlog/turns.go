@@ -94,7 +94,7 @@ func (r Reader) turns() *queue.Turns {
 	return &r.Log.location.dir().Turns.Clients
 }
 
-// takeTurn returns false if the request has left.
+// takeTurn returns false if the request has left, or the broker stops.
 func (r Reader) takeTurn(cached func() bool) (turn, bool) {
 	turns := r.turns()
 	switch {

@@ -124,8 +124,23 @@ func TestAnAbandonedSearchLeavesTheLine(t *testing.T) {
 	}
 	parts := []ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: -1, Timestamp: 1}}
 	l.manager.ListOffsets(cluster.ConsumerReplica, ReadUncommitted, parts, func(results []ListOffsetsResult) { answers <- results[0].Err })()
-	if err := <-answers; !errors.Is(err, kerr.RequestTimedOut) {
+	if err := <-answers; !errors.Is(err, errNotLeader) {
 		t.Error(err)
+	}
+}
+
+func TestAStopDoesNotWaitForTheLine(t *testing.T) {
+	l, answers := newColdLeader(t), make(chan FetchResult, 2)
+	line := &l.logs.Directories().Find(l.dir).Turns.Clients
+	for line.Try() {
+		defer line.Done()
+	}
+	l.fetchInto(answers, consumerAt(1, 1, time.Hour))
+	l.fetchInto(answers, consumerAt(1, 1<<20, time.Hour))
+	l.eventually("both wait", func() bool { return line.Waiting() == 2 })
+	l.manager.Close()
+	if len(answers) != 2 || l.reads.Load() > 0 {
+		t.Errorf("%d answers after %d reads", len(answers), l.reads.Load())
 	}
 }
 

@@ -185,6 +185,9 @@ func (m *Manager) SetEnding(ending bool) { m.ending.Store(ending) }
 // background work. The logs stay open; they have the high watermarks.
 func (m *Manager) Close() {
 	m.right.close()
+	for _, d := range m.config.Logs.Directories().All() {
+		d.Turns.Clients.Close() // the reads in line can take longer than a stop may
+	}
 	m.background.Stop()
 	effects := takeEffects()
 	for _, h := range m.partitions.all() {
