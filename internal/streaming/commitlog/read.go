@@ -122,10 +122,14 @@ func (r Reader) Read(from cluster.Offset, maxBytes int, upTo cluster.Offset, min
 	}
 	defer turn.end()
 	slice, err := r.read(from, maxBytes, upTo, minOne)
-	if err == nil {
-		slice.turns = r.turns()
+	if err != nil {
+		return nil, err
 	}
-	return slice, err
+	slice.turns = r.turns()
+	if r.Ticket != nil {
+		slice.sending = r.Ticket.Sending
+	}
+	return slice, nil
 }
 
 // read is Read without a turn.

@@ -29,6 +29,7 @@ type Slice struct {
 	aborted     []AbortedTransaction // of a LentSlice
 	mayWait     bool                 // as its Reader
 	turns       *queue.Turns         // for reads of file; nil: the records are fresh
+	sending     func(begins bool)    // see Ticket
 }
 
 func emptySlice(at cluster.Offset) *Slice { return &Slice{first: at, next: at} }

@@ -56,6 +56,8 @@ func (l *Log) IsFresh(from cluster.Offset) bool {
 // Ticket represents one request in the lines for turns. The zero value is that of a client's new request.
 type Ticket struct {
 	OfBroker bool // it does not wait behind clients
+	// Sending, if not nil, is told when a read of a slice begins and ends that may wait for the disk.
+	Sending func(begins bool)
 
 	begun atomic.Bool // it has had a turn
 	left  atomic.Bool
@@ -79,11 +81,17 @@ func (t *Ticket) Leave() {
 func (t *Ticket) HasLeft() bool { return t.left.Load() }
 
 // turn is the permission to read. The zero value is that for cached bytes.
-type turn struct{ of *queue.Turns }
+type turn struct {
+	of      *queue.Turns
+	sending func(begins bool)
+}
 
 func (t turn) end() {
 	if t.of != nil {
 		t.of.Done()
+	}
+	if t.sending != nil {
+		t.sending(false)
 	}
 }
 
@@ -107,19 +115,19 @@ func (r Reader) takeTurn(cached func() bool) (turn, bool) {
 		return turn{}, false
 	}
 	r.Ticket.begun.Store(true)
-	return turn{turns}, true
+	return turn{of: turns}, true
 }
 
 // nextTurn is takeTurn for work that has begun. Without turns, it needs none.
 func nextTurn(turns *queue.Turns, cached func() bool) turn {
 	if turns == nil || turns.Try() {
-		return turn{turns}
+		return turn{of: turns}
 	}
 	if cached() {
 		return turn{}
 	}
 	turns.Wait(nil, true)
-	return turn{turns}
+	return turn{of: turns}
 }
 
 // upkeepTurn waits for a turn for background work.
@@ -162,8 +170,13 @@ func (f sliceFile) ReadAt(p []byte, position int64) (int, error) {
 
 // turnFor waits until bytes of the slice's file may be read.
 func (s *Slice) turnFor(position int64, size int) turn {
-	return nextTurn(s.turns, func() bool {
+	if s.sending != nil {
+		s.sending(true)
+	}
+	t := nextTurn(s.turns, func() bool {
 		local, ok := s.file.(localFile)
 		return ok && vfs.Cached(local.of.log.file, position, position+int64(size))
 	})
+	t.sending = s.sending
+	return t
 }

@@ -144,6 +144,28 @@ func TestAStopDoesNotWaitForTheLine(t *testing.T) {
 	}
 }
 
+func TestAFollowerIsNotSilentWhileItsResponseIsRead(t *testing.T) {
+	l, answers := newColdLeader(t), make(chan FetchResult, 1)
+	l.thaw()
+	l.manager.Fetch(l.follower(), func(results []FetchResult) { answers <- results[0] })
+	slice, line := (<-answers).Slice, &l.logs.Directories().Find(l.dir).Turns.Brokers
+	defer slice.Close()
+	for range line.Limit {
+		line.Wait(nil, true)
+	}
+	var sending sync.WaitGroup
+	sending.Go(func() { _, _ = slice.ReadAll() })
+	silent := func() bool { return l.manager.activity.silent(2, l.manager.now(), -time.Hour) }
+	l.eventually("the follower is not silent", func() bool { return !silent() })
+	for range line.Limit {
+		line.Done()
+	}
+	sending.Wait()
+	if !silent() {
+		t.Error("the follower can never be silent again")
+	}
+}
+
 func TestAProducerDoesNotWaitForACrowd(t *testing.T) {
 	c := newTestCluster(t, 1, nil)
 	c.elect(t0, 1, ids(1))

@@ -69,6 +69,7 @@ func (m *Manager) Fetch(request FetchRequest, done func([]FetchResult)) (cancel 
 	op.ticket.OfBroker = request.Caller == Broker || (op.isFollower() && !request.UnverifiedSender)
 	if op.isFollower() && !request.UnverifiedSender {
 		m.activity.fetched(request.Replica, m.now())
+		op.ticket.Sending = func(begins bool) { m.activity.sending(op.request.Replica, m.now(), begins) }
 	}
 	effects := takeEffects()
 	if session := request.Session; session != nil {

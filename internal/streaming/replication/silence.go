@@ -16,7 +16,8 @@ import (
 
 // fetchActivity records the fetches of one follower, for all partitions together.
 type fetchActivity struct {
-	waiting atomic.Int32 // fetches without a response
+	waiting atomic.Int32 // fetches without a response, and reads of the leader's disk for one
+	read    atomic.Int64 // partition.Instant at which the last such read has ended
 	last    atomic.Int64 // partition.Instant of the last fetch or response
 	owed    atomic.Int64 // the same of the first response since the last fetch; 0: there is none
 	sentKiB atomic.Int64 // the records in the last response
@@ -68,6 +69,17 @@ func (p *fetchActivities) answered(id cluster.BrokerID, now partition.Instant, s
 	follower.waiting.Add(-1)
 }
 
+// sending notes a read for a response that is under way. The leader's slow disk does not make a follower silent.
+func (p *fetchActivities) sending(id cluster.BrokerID, now partition.Instant, begins bool) {
+	follower := p.of(id)
+	if begins {
+		follower.waiting.Add(1)
+		return
+	}
+	follower.read.Store(int64(now))
+	follower.waiting.Add(-1)
+}
+
 // unconfirmedFor returns for how long a response to a follower has had no fetch after it.
 func (p *fetchActivities) unconfirmedFor(id cluster.BrokerID, now partition.Instant) time.Duration {
 	if known, found := p.byID.Load(id); found {
@@ -87,7 +99,7 @@ func (p *fetchActivities) silent(id cluster.BrokerID, now partition.Instant, lim
 	}
 	follower := known.(*fetchActivity)
 	transfer := min(time.Duration(2*follower.sentKiB.Load()*follower.perKiB.Load()), transferMax)
-	return follower.waiting.Load() == 0 && time.Duration(int64(now)-follower.last.Load()) > transfer+limit
+	return follower.waiting.Load() == 0 && time.Duration(int64(now)-max(follower.last.Load(), follower.read.Load())) > transfer+limit
 }
 
 // anySilent reports whether any follower is silent, and whether one has become so recently. A broker that no
