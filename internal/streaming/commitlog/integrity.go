@@ -296,17 +296,17 @@ func (c *checker) verify(s *segment, from, to int64, end cluster.Offset) error {
 	return nil
 }
 
-// verifyAround verifies a segment from a batch on, except for the known damages.
-func (c *checker) verifyAround(s *segment, from int64, end cluster.Offset) error {
+// verifyAround is verify, except for the known damages.
+func (c *checker) verifyAround(s *segment, from, to int64, end cluster.Offset) error {
 	for _, d := range s.integrity.damages() {
-		if from < d.From {
-			if err := c.verify(s, from, d.From, d.First); err != nil {
+		if from < min(d.From, to) {
+			if err := c.verify(s, from, min(d.From, to), d.First); err != nil {
 				return err
 			}
 		}
 		from = max(from, d.To)
 	}
-	return c.verify(s, from, s.size.Load(), end)
+	return c.verify(s, from, to, end)
 }
 
 func (c *checker) verifyGap(s *segment, gap batchRange, end cluster.Offset) error {

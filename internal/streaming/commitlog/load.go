@@ -116,7 +116,24 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 			return err
 		}
 	}
-	return l.fitTxnIndexes()
+	if err := l.fitTxnIndexes(); err != nil {
+		return err
+	}
+	return l.closeShortened()
+}
+
+// closeShortened rolls if the last segment has lost a part of a flushed batch. No copy would fit in front of later
+// batches, but a closed segment can be replaced: see Repairer.Shortened.
+func (l *loader) closeShortened() error {
+	active := l.published.active()
+	torn := func(d Damage) bool { return d.To == active.length() && errors.Is(d.Cause, errTorn) }
+	if !slices.ContainsFunc(active.integrity.damages(), torn) {
+		return nil
+	}
+	if _, err := l.log.writer.roll(l.published.end, l.location.nowMs()); !errors.Is(err, logdir.ErrFull) {
+		return err
+	}
+	return nil
 }
 
 // firstSegment returns the segment for a log without any. A bare log stays bare.

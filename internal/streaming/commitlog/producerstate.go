@@ -149,7 +149,7 @@ func (ps *Producers) replay(from, end cluster.Offset) error {
 			return err
 		}
 		start := min(entry.position, s.size.Load())
-		if err := ps.checker.verifyAround(s, start, now.endOf(i)); err != nil {
+		if err := ps.checker.verifyAround(s, start, s.length(), now.endOf(i)); err != nil {
 			return err
 		}
 		damages := slices.DeleteFunc(slices.Clone(s.integrity.damages()), func(d Damage) bool { return d.Next <= from })

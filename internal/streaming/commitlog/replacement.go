@@ -95,7 +95,7 @@ var errStopped = errors.New("the reader wants no more")
 func (c ClosedSegment) read(yield func(record.Batch) bool) error {
 	l, s := c.log, c.segment
 	err := l.examiner.retryAfterScan(func() error {
-		err := l.checker.verifyAround(s, 0, c.Next)
+		err := l.checker.verifyAround(s, 0, s.length(), c.Next)
 		if isSegmentDeleted(err) {
 			return ErrSegmentsChanged
 		}

@@ -164,6 +164,34 @@ func TestARebuiltEpochBeginsAfterAHole(t *testing.T) {
 	}
 }
 
+func TestASearchByTimeBelievesNoDamagedHeader(t *testing.T) {
+	disk, batch := vfs.NewMem(), batchOf(t, record.DefaultOptions(), 1, "x")
+	m := openManager(t, testConfig(disk, testDir))
+	l := openLog(t, m, DefaultLogConfig())
+	for i := range int64(200) {
+		mustAppend(t, l, batchOf(t, record.DefaultOptions(), i, "x"))
+	}
+	l.SetHighWatermark(200)
+	must.NoError(t, m.Close(true))
+	flip(t, disk, l.published.active().log.path(), int64(5*len(batch)+7), 6) // the base offset
+	l = reopened(t, disk)
+	if found, _, err := l.OwnReader().OffsetForTimestamp(5); err != nil || found.Offset != 6 || len(l.Damages()) != 1 {
+		t.Errorf("%+v, %v, with the damages %v", found, err, l.Damages())
+	}
+}
+
+func TestALastSegmentThatWasCutShortCanBeReplaced(t *testing.T) {
+	disk, _ := electedOften(t, 1)
+	path := testDir + "/songs-0/" + offsetName(0, logSuffix)
+	data := content(t, disk, path)
+	must.NoError(t, vfs.WriteFile(disk, path, data[:len(data)-3], true))
+	l := reopened(t, disk)
+	mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "x"))
+	if damages := l.Damages(); len(damages) != 1 || !l.Repairer().Shortened(damages[0]) {
+		t.Errorf("the damages are %v", damages)
+	}
+}
+
 func TestDirectoriesAreLoadedTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		config := testConfig(vfs.NewMem(), testDir)

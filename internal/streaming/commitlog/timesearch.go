@@ -20,7 +20,7 @@ type TimestampOffset struct {
 // OffsetForTimestamp finds the first record whose timestamp is at least timestampMs.
 func (r Reader) OffsetForTimestamp(timestampMs int64) (found TimestampOffset, ok bool, err error) {
 	err = r.search(func() error {
-		found, ok, err = r.Log.published.offsetForTimestamp(timestampMs)
+		found, ok, err = r.Log.checker.offsetForTimestamp(timestampMs)
 		return err
 	})
 	return found, ok, err
@@ -42,11 +42,11 @@ func (r Reader) search(f func() error) error {
 	return r.retryAfterScan(f)
 }
 
-func (set *segmentSet) offsetForTimestamp(timestampMs int64) (found TimestampOffset, ok bool, err error) {
-	if err := set.location.failure(); err != nil {
+func (c *checker) offsetForTimestamp(timestampMs int64) (found TimestampOffset, ok bool, err error) {
+	if err := c.location.failure(); err != nil {
 		return found, false, err
 	}
-	now := set.view()
+	now := c.published.view()
 	for i := now.floor(now.start); i < len(now.segments); i++ {
 		s := now.segments[i]
 		largest, err := s.largestTimestamp()
@@ -55,12 +55,12 @@ func (set *segmentSet) offsetForTimestamp(timestampMs int64) (found TimestampOff
 			look, err = s.mayHide(timestampMs)
 		}
 		if err != nil {
-			return found, false, set.location.readError(err)
+			return found, false, c.location.readError(err)
 		}
 		if !look {
 			continue
 		}
-		found, ok, err = set.searchSegment(s, now, i, timestampMs)
+		found, ok, err = c.searchSegment(s, now, i, timestampMs)
 		if ok || err != nil {
 			return found, ok, err
 		}
@@ -71,38 +71,38 @@ func (set *segmentSet) offsetForTimestamp(timestampMs int64) (found TimestampOff
 // MaxTimestampOffset finds the first record with the largest timestamp.
 func (r Reader) MaxTimestampOffset() (found TimestampOffset, ok bool, err error) {
 	err = r.search(func() error {
-		found, ok, err = r.Log.published.maxTimestampOffset()
+		found, ok, err = r.Log.checker.maxTimestampOffset()
 		return err
 	})
 	return found, ok, err
 }
 
-func (set *segmentSet) maxTimestampOffset() (found TimestampOffset, ok bool, err error) {
-	now := set.view()
+func (c *checker) maxTimestampOffset() (found TimestampOffset, ok bool, err error) {
+	now := c.published.view()
 	largest := record.NoTimestamp
 	for _, s := range now.segments[now.floor(now.start):] {
 		timestamp, err := s.largestTimestamp()
 		if err != nil {
-			return found, false, set.location.readError(err)
+			return found, false, c.location.readError(err)
 		}
 		largest = max(largest, timestamp)
 	}
 	if largest < 0 {
-		return found, false, set.location.failure()
+		return found, false, c.location.failure()
 	}
-	if found, ok, err = set.offsetForTimestamp(largest); ok || err != nil {
+	if found, ok, err = c.offsetForTimestamp(largest); ok || err != nil {
 		return found, ok, err
 	}
-	if largest, err = set.largestOfRecords(now); largest < 0 || err != nil {
+	if largest, err = c.largestOfRecords(now); largest < 0 || err != nil {
 		return found, false, err
 	}
-	return set.offsetForTimestamp(largest)
+	return c.offsetForTimestamp(largest)
 }
 
 // largestOfRecords reads the headers of all batches to find the largest timestamp of a record. The
 // segments' largest timestamp is not enough: compaction may have removed its record, but not the
 // batch.
-func (set *segmentSet) largestOfRecords(now view) (largest int64, err error) {
+func (c *checker) largestOfRecords(now view) (largest int64, err error) {
 	largest = record.NoTimestamp
 	for i, s := range now.segments {
 		err := walk(s, 0, now.limit(i), func(header record.Batch, _, _ int64, _ io.ReaderAt) error {
@@ -112,21 +112,21 @@ func (set *segmentSet) largestOfRecords(now view) (largest int64, err error) {
 			return nil
 		})
 		if err != nil {
-			return largest, set.location.readError(err)
+			return largest, c.location.readError(err)
 		}
 	}
 	return largest, nil
 }
 
-func (set *segmentSet) searchSegment(s segmentContent, now view, i int, timestampMs int64) (found TimestampOffset, ok bool, err error) {
+func (c *checker) searchSegment(s *segment, now view, i int, timestampMs int64) (found TimestampOffset, ok bool, err error) {
 	after, err := s.lookupTime(timestampMs)
 	if err != nil {
-		return found, false, set.location.readError(err)
+		return found, false, c.location.readError(err)
 	}
 	target := max(after.offset, now.start)
 	entry, err := s.lookupOffset(target)
 	if err != nil {
-		return found, false, set.location.readError(err)
+		return found, false, c.location.readError(err)
 	}
 	limit := now.limit(i)
 	err = scan(s, limit, func(scanner *headerScanner) error {
@@ -137,10 +137,14 @@ func (set *segmentSet) searchSegment(s segmentContent, now view, i int, timestam
 				position = 0
 			}
 		}
+		from := position
 		for !ok {
 			candidate, more, err := scanner.find(position, func(header record.Batch) bool {
 				return (header.MaxTimestamp() >= timestampMs || hidesTimestamps(header)) && header.LastOffset() >= now.start
 			})
+			if err == nil {
+				err = c.verifyWalk(s, scanner, from, candidate.position+candidate.size, now.endOf(i))
+			}
 			if err != nil || !more {
 				return err
 			}
@@ -152,9 +156,18 @@ func (set *segmentSet) searchSegment(s segmentContent, now view, i int, timestam
 		return nil
 	})
 	if err != nil {
-		return found, false, fmt.Errorf("commitlog: search %s by time: %w", set.location.tp, err)
+		return found, false, fmt.Errorf("commitlog: search %s by time: %w", c.location.tp, err)
 	}
 	return found, ok, nil
+}
+
+// verifyWalk checks the batches whose headers a search has believed, and the next one, which confirms their offsets.
+func (c *checker) verifyWalk(s *segment, scanner *headerScanner, from, to int64, end cluster.Offset) error {
+	next, _, err := scanner.find(to, func(record.Batch) bool { return true })
+	if err != nil {
+		return err
+	}
+	return c.verifyAround(s, from, next.position+next.size, end)
 }
 
 // searchBatch finds the first record of a batch with at least the timestamp. It decompresses the
