@@ -8,8 +8,8 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// firstPrivateTag is far above the numbers of Kafka's tagged fields.
-const firstPrivateTag = 10000
+// privateTagsFrom is far above the numbers of Kafka's tagged fields.
+const privateTagsFrom = 10000
 
 // AddPrivate adds one of understudy's tagged fields to a part of the response, if the caller has asked for such fields.
 // Some clients cannot skip an unknown one.
@@ -28,7 +28,7 @@ func (r *Request) asksForPrivate() (asks bool) {
 		return true // controllers of early versions give no name
 	}
 	if tags := reflect.ValueOf(r.Body).Elem().FieldByName("UnknownTags"); tags.IsValid() {
-		tags.Addr().Interface().(*kmsg.Tags).Each(func(tag uint32, _ []byte) { asks = asks || tag >= firstPrivateTag })
+		tags.Addr().Interface().(*kmsg.Tags).Each(func(tag uint32, _ []byte) { asks = asks || tag >= privateTagsFrom })
 	}
 	return asks
 }
