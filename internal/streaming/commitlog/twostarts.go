@@ -136,6 +136,9 @@ func (l *Log) dropCopiedOnce(below cluster.Offset, epoch cluster.LeaderEpoch) er
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	count := min(old, now.floor(below))
+	if Mirrors(l) && count > 0 { // a standby compares its last batch with the source's
+		count = min(count, now.floor(now.end-1))
+	}
 	if l.writer.truncations != truncations || slices.Index(l.published.view().segments, now.segments[count]) != count ||
 		l.epochs.forOffset(below-1) != epoch || l.Failed() != nil {
 		return nil

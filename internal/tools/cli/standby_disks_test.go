@@ -84,9 +84,13 @@ func TestTieredRecordsContinueAcrossAFailover(t *testing.T) {
 	source.topic("t", 2, []int32{1})
 	standby.follow(source, "")
 	standby.expect("config set topic/t remote.storage.enable=true local.retention.ms=1", "ok$")
-	standby.await("topic show t", " 0 2 2 2 0 B ")
+	standby.await("topic show t", " 0 2 0 2 ")
+	source.write(source.application(), "t", "last")
+	standby.await("topic show t", " 0 3 2 3 ")
+	standby.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 1})
+	standby.await("standby verify t", "t: 1 records agree") // the last batch stays on the disk
 	standby.expect("standby failover --yes", " ok$")
 	standby.write(standby.application(), "t", "new")
-	standby.await("topic show t", " 0 3 3 3 0 B ")
-	standby.expectCommitted("t", "0=0", "1=1", "2=new")
+	standby.await("topic show t", " 0 4 4 4 0 B ")
+	standby.expectCommitted("t", "0=0", "1=1", "2=last", "3=new")
 }
