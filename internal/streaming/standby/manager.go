@@ -198,7 +198,7 @@ func (m *manager) storeProgress(ctx context.Context, status *plan.Status) {
 		if !compacted {
 			period = notePeriod
 		}
-		if note := notes[t.Name]; note != nil && (t.Refuted || t.CompleteMs-note.CompleteMs > period.Milliseconds()) {
+		if note := notes[t.Name]; note != nil && t.CompleteMs != note.CompleteMs && (t.Refuted || t.CompleteMs-note.CompleteMs > period.Milliseconds()) {
 			topics, proofs = append(topics, t.Name), append(proofs, t.Proof())
 		}
 	}

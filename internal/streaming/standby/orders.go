@@ -143,6 +143,7 @@ func (s *Standby) check(ctx context.Context, state *stored, address string, answ
 	}
 	if answer.Status, err = t.manager.status(ctx); err == nil {
 		answer.Status.Problems = append([]string{}, problems...)
+		r.Shortfalls = append(r.Shortfalls, answer.Status.Shortfalls()...)
 		r.Obstacles = append(r.Obstacles, answer.Status.Obstacles()...)
 	}
 	return err

@@ -139,7 +139,7 @@ var (
 func (r *replica) snapshot() *plan.Log {
 	config := r.log.Config()
 	return &plan.Log{
-		LocalStart: r.log.LocalStartOffset(), Committed: r.log.HighWatermark(), End: r.log.EndOffset(),
+		Start: r.log.StartOffset(), LocalStart: r.log.LocalStartOffset(), Committed: r.log.HighWatermark(), End: r.log.EndOffset(),
 		Compacts: config.Compact, HasGaps: r.log.Compacted(),
 		DeleteRetention: time.Duration(min(config.Compaction.DeleteRetentionMs, 1<<40)) * time.Millisecond,
 	}

@@ -90,7 +90,7 @@ func Remarks(t *plan.TopicStatus) (remarks []string) {
 		}
 	}
 	add(t.Gone, "gone at the source")
-	add(t.CompleteMs == 0 && !t.Gone, "first copy: %s", ProgressText(t))
+	add(t.CompleteMs == 0 && !t.Gone && !t.LacksStart, "first copy: %s", ProgressText(t))
 	add(t.Throttled, "slowed by the source's quota for the client %s", plan.ClientID)
 	add(len(t.Stopped) > 0, "%d stopped", len(t.Stopped))
 	if len(t.Failing) > 0 {

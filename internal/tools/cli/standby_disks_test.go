@@ -94,3 +94,20 @@ func TestTieredRecordsContinueAcrossAFailover(t *testing.T) {
 	standby.await("topic show t", " 0 4 4 4 0 B ")
 	standby.expectCommitted("t", "0=0", "1=1", "2=last", "3=new")
 }
+
+func TestAStandbyMissesWhatItsSourceUndeletes(t *testing.T) {
+	longtest.Require(t)
+	source := site{newStageOn(t, t.TempDir(), 1, nil)}
+	source.remoteTopic(1)
+	source.expect("config set topic/t retention.ms=1", "ok$")
+	source.await("topic show t", ` 20 20 20 20 .* 20 20 20 20 `)
+	standby := newSite(t, 1)
+	standby.expect("standby follow "+source.address(), "ok$")
+	standby.await("standby status", "It lags by")
+	source.expect("tier restore t --undelete", "ok$")
+	standby.await("standby status", "lag is not known.* has old records of t")
+	standby.expect("standby switch", "refused without --force: The source has old records of t")
+	standby.expect("standby failover", "records of any age may be missing")
+	standby.expect("standby recopy --yes t", "ok$")
+	standby.await("standby verify t", "40 records agree.* It lags by")
+}

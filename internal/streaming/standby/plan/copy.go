@@ -32,6 +32,7 @@ type Copy struct {
 
 	shownStart, sourceEnd cluster.Offset // of the last answer
 	sourceStart           cluster.Offset // of the last answer that was known to continue this log
+	lacksStart            bool           // that start was before ours
 
 	measured      bool // since it has joined
 	interruptions int
@@ -47,8 +48,8 @@ func NewCopy(note *Note, partition int32) *Copy {
 
 // Log is the leader's log at one moment.
 type Log struct {
-	LocalStart, Committed, End cluster.Offset
-	Last                       []byte // the batch that has the offset before End, if the fetch was from there
+	Start, LocalStart, Committed, End cluster.Offset
+	Last                              []byte // the batch that has the offset before End, if the fetch was from there
 
 	Compacts        bool          // cleanup.policy has compact
 	HasGaps         bool          // it may have had
@@ -143,6 +144,7 @@ func (c *Copy) Take(r *Response, log *Log) ([]byte, error) {
 		return nil, nil
 	}
 	c.sourceStart = r.Start
+	c.lacksStart = !log.Compacts && r.Start >= 0 && r.Start < log.Start
 	if len(list) > 0 {
 		c.end, c.sourceEpoch = list[len(list)-1].NextOffset(), list[len(list)-1].LeaderEpoch()
 	}
@@ -252,7 +254,7 @@ func (c *Copy) Report(p *Partition, served, now time.Time) {
 		c.hear(served)
 	}
 	p.SourceStart, p.SourceEnd, p.Joined, p.Uncompared = c.shownStart, c.sourceEnd, c.joined, c.uncompared
-	p.Stop, p.Skipped = c.Stop.Cause, c.Skipped
+	p.Stop, p.Skipped, p.LacksStart = c.Stop.Cause, c.Skipped, c.lacksStart
 	if !c.complete().IsZero() {
 		p.LagMs = max(now.Sub(c.complete()).Milliseconds(), 0)
 	}

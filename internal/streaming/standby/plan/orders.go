@@ -144,7 +144,8 @@ type Partition struct {
 	Stop       string `json:"stop,omitempty"`
 	Failure    string `json:"failure,omitempty"` // of the last fetch or append
 	Skipped    int64  `json:"skipped,omitempty"`
-	Throttled  bool   `json:"throttled,omitempty"` // by a quota of the source, recently
+	Throttled  bool   `json:"throttled,omitempty"`   // by a quota of the source, recently
+	LacksStart bool   `json:"lacks_start,omitempty"` // the source has records from before this log's start
 
 	// These count after the role Following.
 	Busy     bool  `json:"busy,omitempty"` // an append is in progress

@@ -13,6 +13,7 @@ import (
 //	the logs ended no later            their ends, asked for at that time          throttle, elections
 //	those offsets are these records    a later fetch of a copy that has joined     lost-tail, topic
 //	we still have them                 our logs reach the ends of a Proof          loseCopy, our faults
+//	the logs began no earlier          their starts, in each fetch                 trim, kills
 //	the time is by our clock           only durations come from other clocks       skew
 //	there were no other partitions     a list of topics, asked for at that time    topic, apart
 //	the list hid none                  the login's rights, before and after it     hide

@@ -29,9 +29,10 @@ type TopicStatus struct {
 	Gone       bool     `json:"gone"`        // the source does not list it
 	Stopped    []string `json:"stopped,omitempty"`
 	Failing    []string `json:"failing,omitempty"`
-	Uncompared int      `json:"uncompared"`          // partitions that have continued without a common batch
-	Skipped    int64    `json:"skipped"`             // offsets that the source deleted before they were copied
-	Throttled  bool     `json:"throttled,omitempty"` // it is behind, and a quota of the source slows the copy
+	Uncompared int      `json:"uncompared"`            // partitions that have continued without a common batch
+	Skipped    int64    `json:"skipped"`               // offsets that the source deleted before they were copied
+	Throttled  bool     `json:"throttled,omitempty"`   // it is behind, and a quota of the source slows the copy
+	LacksStart bool     `json:"lacks_start,omitempty"` // see Partition; it then has no CompleteMs
 
 	Refuted bool             `json:"-"` // an earlier Proof no longer holds
 	ends    []cluster.Offset // see Proof
@@ -68,6 +69,9 @@ func Summarise(survey *Survey, known func(topic string) Known, atMs, listedMs in
 				topic.CompleteMs, topic.ends = earlier.CompleteMs, earlier.Ends
 			}
 		}
+		if topic.LacksStart {
+			topic.CompleteMs, topic.Refuted = 0, true
+		}
 		if !topic.Gone {
 			status.CompleteMs = min(status.CompleteMs, topic.CompleteMs)
 		}
@@ -76,6 +80,7 @@ func Summarise(survey *Survey, known func(topic string) Known, atMs, listedMs in
 	if len(status.Topics) == 0 {
 		status.CompleteMs = listedMs
 	}
+	status.Problems = append(status.Problems, status.Shortfalls()...)
 	return status
 }
 
@@ -84,6 +89,7 @@ func (t *TopicStatus) add(surveyed Surveyed, atMs int64) {
 	if p == nil {
 		p = &Partition{SourceEnd: cluster.NoOffset, LagMs: -1, Failure: "it has no leader on the standby"}
 	}
+	t.LacksStart = t.LacksStart || (p.LacksStart && !t.Gone)
 	t.ends = append(t.ends, p.Committed)
 	if t.CompleteMs = min(t.CompleteMs, atMs-p.LagMs); p.LagMs < 0 {
 		t.CompleteMs = 0
@@ -125,6 +131,7 @@ func (s *Status) Delay() string {
 		switch lag := time.Duration(s.AtMs-t.CompleteMs) * time.Millisecond; {
 		case len(t.Failing) > 0:
 			return t.Failing[0]
+		case t.LacksStart: // see Shortfalls
 		case t.CompleteMs == 0:
 			return fmt.Sprintf("the first copy of %s lacks %d records", t.Name, t.Behind)
 		case lag > lagMax:
@@ -132,6 +139,16 @@ func (s *Status) Delay() string {
 		}
 	}
 	return ""
+}
+
+// Shortfalls are a part of Review.Shortfalls. They are no obstacles, because a crash of the source can undo a deletion, too.
+func (s *Status) Shortfalls() (shortfalls []string) {
+	for _, t := range s.Topics {
+		if t.LacksStart {
+			shortfalls = append(shortfalls, fmt.Sprintf(`The source has old records of %s that were deleted here. "understudy standby recopy %[1]s" gets them.`, t.Name))
+		}
+	}
+	return shortfalls
 }
 
 // Obstacles returns why no waiting would complete the copy.
