@@ -100,7 +100,9 @@ func (c *Cluster) Unreadable(ctx context.Context, view *View, names []string) (d
 		part.FetchOffset = math.MaxInt64
 		request.Topics = append(request.Topics, kmsg.FetchRequestTopic{Topic: name, Partitions: []kmsg.FetchRequestTopicPartition{part}})
 	}
-	answer, err := c.Ask(ctx, view.Broker, request)
+	apart := New(c.network, c.id, c.runner) // a quota mutes the connection of a fetch
+	defer apart.Close()
+	answer, err := apart.askAt(ctx, view.Brokers[view.Broker].Address(), request)
 	if err != nil {
 		return nil, err
 	}
