@@ -33,6 +33,7 @@ func (e *CorruptionError) Unwrap() []error { return []error{ErrCorrupt, kerr.Cor
 var errTorn = errors.New("the file ends within a batch")
 
 const (
+	pageBytes      = 4 << 10
 	scanChunk      = 4 << 10  // for lookups: covers an index interval
 	replayChunk    = 64 << 10 // for walks over whole stretches
 	recoveryBuffer = 256 << 10
@@ -48,6 +49,8 @@ type headerScanner struct {
 	chunk  []byte
 	start  int64 // position of the chunk
 	filled int
+	// paged ends each read with the page of its header. The next page is often elsewhere on the disk.
+	paged bool
 	// damaged lists the damages that walks skip.
 	damaged []Damage
 }
@@ -73,6 +76,9 @@ func (s *headerScanner) at(position int64) (header record.Batch, size int64, err
 	}
 	if position < s.start || position+record.HeaderSize > s.start+int64(s.filled) {
 		want := s.chunk[:min(int64(len(s.chunk)), s.limit-position)]
+		if rest := pageBytes - int(position%pageBytes); s.paged && rest >= record.HeaderSize {
+			want = want[:min(len(want), rest)]
+		}
 		n, err := s.file.ReadAt(want, position)
 		if n < record.HeaderSize {
 			if err == nil || err == io.EOF {
@@ -139,7 +145,7 @@ func scan(s segmentContent, limit int64, f func(*headerScanner) error) error {
 	defer file.release()
 	buffer := scanBuffers.Get().(*[]byte)
 	defer scanBuffers.Put(buffer)
-	return f(&headerScanner{file: file, path: file.path, limit: limit, chunk: *buffer, damaged: file.damages()})
+	return f(&headerScanner{file: file, path: file.path, limit: limit, chunk: *buffer, paged: true, damaged: file.damages()})
 }
 
 // walk calls f for the header of each batch from a position on, reading in large chunks.

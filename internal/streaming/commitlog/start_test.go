@@ -79,6 +79,18 @@ func TestAStartDoesNotCostWhatIsStored(t *testing.T) {
 	}
 }
 
+func TestALookAtAHeaderReadsOnePage(t *testing.T) {
+	metered, batch := &meteredFS{FS: vfs.NewMem()}, batchOf(t, record.DefaultOptions(), 1, strings.Repeat("x", 5000))
+	l := openLog(t, openManager(t, testConfig(metered, testDir)), DefaultLogConfig())
+	mustAppend(t, l, batch)
+	mustAppend(t, l, batch)
+	s := l.published.active()
+	position, err := s.positionOf(1, s.length())
+	if end := position + metered.bytes.Load(); err != nil || end != 2*pageBytes {
+		t.Errorf("it has read from %d to %d: %v", position, end, err)
+	}
+}
+
 // Damage changes neither the size of a file nor its time, so the start does not read the last batch.
 func TestDamageAtAKnownEndIsNotServed(t *testing.T) {
 	batch := batchOf(t, record.DefaultOptions(), 1, "x")
