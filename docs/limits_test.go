@@ -24,6 +24,7 @@ var testsOfLimits = map[string]string{
 	"coordinator: connections to the admin server":                                  "coordination/member.TestIdleConnectionsKeepNoProbeOut",
 	"coordinator: time without a session":                                           "coordination/zkserver.TestConnectionWithoutASessionIsClosed",
 	"coordinator: handshake without a leader":                                       "coordination/zkserver.TestHandshakeWithoutALeader",
+	"coordinator: new sessions in progress, except those of our brokers":            "coordination/zkserver.TestOnlyNewClientsWaitForASlowLog",
 	"coordinator: length of a session":                                              "coordination/zkserver.TestHandshakeClampsTheTimeout",
 	"coordinator: sessions of the ensemble":                                         "coordination/zkserver.TestLimits",
 	"coordinator: local sessions of a member":                                       "coordination/zkserver.TestLocalSessionsAreLimited",

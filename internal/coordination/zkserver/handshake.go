@@ -62,8 +62,9 @@ func (c *conn) greet() error {
 	return c.attach(h)
 }
 
-// newSessionsMax is how many new sessions may be on their way through the log.
-const newSessionsMax = 128
+// newSessionsMax is how many new sessions may be on their way through the log. They share an fsync, so fewer would slow a
+// burst. It is the default of ZooKeeper's globalOutstandingLimit.
+const newSessionsMax = 1000
 
 // attachInTurn admits new clients no faster than the log serves those that have a session. Otherwise a slow disk
 // would write only for clients that have left. Brokers and clients that return do not wait.
