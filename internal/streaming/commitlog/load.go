@@ -520,7 +520,7 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 				return nil, 0, err
 			}
 		}
-		if end, cut, err = l.recoverOne(s, trusted, unclean, last, before); err != nil {
+		if end, cut, err = l.recoverOne(segments[i:], trusted, unclean, before); err != nil {
 			return nil, 0, err
 		}
 		// A snapshot above the trusted batches may not have reached the disk correctly.
@@ -611,6 +611,9 @@ func (l *loader) scanFlushed(s *segment, bound, recoveryPoint cluster.Offset, la
 				open, least = true, found.endBefore(n-1, s.base)
 			}
 		}
+		if open && least == recoveryPoint && least == bound { // no record is missing, so no replica could repair this
+			return l.cutSurplus(s, found, recoveryPoint)
+		}
 		if open && bound != recoveryPoint {
 			if recoveryPoint <= least {
 				return 0, false, nil
@@ -622,6 +625,16 @@ func (l *loader) scanFlushed(s *segment, bound, recoveryPoint cluster.Offset, la
 		}
 	}
 	return bound, true, l.checker.applyScan(s, found, last)
+}
+
+// cutSurplus is the rest of scanFlushed for a last segment with bytes after its last batch.
+func (l *loader) cutSurplus(s *segment, found *segmentScan, recoveryPoint cluster.Offset) (end cluster.Offset, known bool, err error) {
+	surplus := found.damaged[len(found.damaged)-1]
+	if err := l.cutEnd(s, surplus.From, recoveryPoint, surplus.Cause, true); err != nil {
+		return 0, false, err
+	}
+	found.limit, found.damaged = surplus.From, found.damaged[:len(found.damaged)-1]
+	return recoveryPoint, true, l.checker.applyScan(s, found, true)
 }
 
 // lastBatch is what recovery needs to know of the batch before a segment. After compaction, it can
@@ -660,7 +673,7 @@ func (l *loader) lastBatchOf(segments []*segment, base cluster.Offset) (found la
 // tears the end of a file, or leaves zeros where data did not reach the disk. Such damage is cut
 // off, with everything after it. Any other damaged batches were once complete: another replica can
 // repair them, and the batches after them stay.
-func (l *loader) continuesAfterDamage(s *segment, damagedAt int64) (end cluster.Offset, keep bool, err error) {
+func (l *loader) continuesAfterDamage(s *segment, damagedAt int64, trusted cluster.Offset) (end cluster.Offset, keep bool, err error) {
 	size := s.size.Load()
 	found, err := l.checker.scanSegmentWith(s, size, math.MaxInt64, noEpochKnown)
 	if err != nil {
@@ -674,12 +687,16 @@ func (l *loader) continuesAfterDamage(s *segment, damagedAt int64) (end cluster.
 		return 0, false, nil
 	}
 	for _, d := range found.damaged {
+		if d.First < d.Next && d.Next <= trusted { // it was flushed
+			continue
+		}
 		torn, err := l.hasZeroSector(s, d)
 		if torn || err != nil {
 			return 0, false, err
 		}
 	}
-	if bound, err := l.checker.newestOffsetConfirmed(s, found); !bound || err != nil {
+	atTrusted := trusted > s.base && found.batches[len(found.batches)-1].base == trusted
+	if bound, err := l.checker.newestOffsetConfirmed(s, found); (!bound && !atTrusted) || err != nil {
 		return 0, false, err
 	}
 	for _, b := range found.batches {
@@ -755,40 +772,48 @@ func (l *loader) hasZeroSector(s *segment, d Damage) (bool, error) {
 	return false, nil
 }
 
-func (l *loader) recoverOne(s *segment, trusted cluster.Offset, unclean, last bool, before lastBatch) (end cluster.Offset, cut bool, err error) {
-	size := s.size.Load()
+// recoverOne recovers the first of the segments. No crash can have torn its batches below trusted.
+func (l *loader) recoverOne(segments []*segment, trusted cluster.Offset, unclean bool, before lastBatch) (end cluster.Offset, cut bool, err error) {
+	s, last := segments[0], len(segments) == 1
 	good, end, damage, err := l.recoverSegment(s, trusted, unclean, before)
 	if err != nil {
 		return 0, false, err
 	}
 	if damage != nil {
-		behind, keep, err := l.continuesAfterDamage(s, good)
-		if err != nil {
+		behind, keep, err := l.continuesAfterDamage(s, good, trusted)
+		switch {
+		case err != nil:
 			return 0, false, err
-		}
-		if keep {
+		case keep:
 			return behind, false, l.scanAndApply(s, behind, last)
+		case !last && end < trusted && segments[1].base == trusted:
+			return trusted, false, l.scanAndApply(s, trusted, false)
 		}
-	}
-	if damage != nil {
-		l.location.dir().Logger.Warn("removed the damaged end of a segment", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition,
-			"path", s.log.path(), "position", good, "bytes", size-good, "end", end, "cause", damage, "lastSegment", last)
-		file, err := l.location.files.acquire(&s.log)
-		if err != nil {
+		if err := l.cutEnd(s, good, end, damage, last); err != nil {
 			return 0, false, err
 		}
-		err = errors.Join(file.Truncate(good), file.Sync())
-		l.location.files.release(&s.log)
-		if err != nil {
-			return 0, false, err
-		}
-		s.size.Store(good)
-		s.integrity.truncate(good)
 	}
 	s.index.Lock()
 	s.index.maxKnown = true
 	s.index.Unlock()
 	return end, damage != nil, unlessFull(s.flushIndexes(!last))
+}
+
+// cutEnd leaves a segment its good bytes.
+func (l *loader) cutEnd(s *segment, good int64, end cluster.Offset, damage error, last bool) error {
+	l.location.dir().Logger.Warn("removed the damaged end of a segment", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition,
+		"path", s.log.path(), "position", good, "bytes", s.length()-good, "end", end, "cause", damage, "lastSegment", last)
+	file, err := l.location.files.acquire(&s.log)
+	if err != nil {
+		return err
+	}
+	defer l.location.files.release(&s.log)
+	if err := errors.Join(file.Truncate(good), file.Sync()); err != nil {
+		return err
+	}
+	s.size.Store(good)
+	s.integrity.truncate(good)
+	return nil
 }
 
 // endOfSegment reads the headers after the last index entry of an intact segment. It returns where

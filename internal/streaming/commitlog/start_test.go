@@ -204,6 +204,38 @@ func TestALastSegmentThatWasCutShortCanBeReplaced(t *testing.T) {
 	}
 }
 
+func TestRecordsAfterADamagedEndSurviveAKill(t *testing.T) {
+	stopped, _ := electedOften(t, 1)
+	path := testDir + "/songs-0/" + offsetName(0, logSuffix)
+	data, zeros := content(t, stopped, path), make([]byte, 2000)
+	for name, test := range map[string]struct {
+		data    []byte
+		damages int
+	}{
+		"cut":        {data[:len(data)-3], 1},
+		"zeroed":     {slices.Concat(data[:len(data)-len(zeros)], zeros), 1},
+		"a newline":  {slices.Concat(data, []byte{'\n'}), 0},
+		"more zeros": {slices.Concat(data, zeros), 0},
+	} {
+		disk := stopped.Clone()
+		must.NoError(t, vfs.WriteFile(disk, path, test.data, true))
+		for end := cluster.Offset(100); end < 103; end++ {
+			config := testConfig(disk, testDir)
+			config.Stepped = true // no flush moves the recovery point
+			l := openLog(t, openManager(t, config), DefaultLogConfig())
+			if l.EndOffset() != end || len(l.Damages()) != test.damages {
+				t.Errorf("%s: the log ends at %d, not %d, and has the damages %v", name, l.EndOffset(), end, l.Damages())
+				break
+			}
+			mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "x"))
+			if got := readValues(t, l, 100, end+1, 1000); len(got) != int(end)-99 {
+				t.Errorf("%s: it serves %v", name, got)
+			}
+			disk = disk.Clone()
+		}
+	}
+}
+
 func TestDirectoriesAreLoadedTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		config := testConfig(vfs.NewMem(), testDir)
