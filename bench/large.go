@@ -28,7 +28,7 @@ const (
 
 func largeCommand() *cobra.Command {
 	var options runOptions
-	partitions, batches := 4000, 8
+	partitions, batches := 4000, 4
 	cmd := benchmark("large", "Count what the start of a large broker costs after a reboot (needs root)", &options, func(ctx context.Context, r *run) error {
 		fmt.Printf("%d partitions on %d disks with empty caches and %v for a read, until the broker serves\n", partitions, largeDisks, largeRead)
 		fmt.Print("KiB and reads of the devices are for one partition\n\n")
