@@ -55,7 +55,8 @@ func (t *throttle) RoundTrip(request *http.Request) (*http.Response, error) {
 		if min(waited, unserved) > outageAfter || waited > throttleMax {
 			return response, nil
 		}
-		if err := drain(response.Body); err != nil {
+		_, err = io.Copy(io.Discard, io.LimitReader(response.Body, 4<<10)) // so that the connection serves the next request
+		if err := errors.Join(err, response.Body.Close()); err != nil {
 			return nil, fmt.Errorf("read the store's answer %s: %w", response.Status, err)
 		}
 		select {
@@ -64,12 +65,6 @@ func (t *throttle) RoundTrip(request *http.Request) (*http.Response, error) {
 			return nil, ctx.Err()
 		}
 	}
-}
-
-// drain reads and closes the body of a refusal, so that its connection serves the next request.
-func drain(body io.ReadCloser) error {
-	_, err := io.Copy(io.Discard, io.LimitReader(body, 4<<10))
-	return errors.Join(err, body.Close())
 }
 
 // repeatable consumes a request's body, which is at most one part of an object.

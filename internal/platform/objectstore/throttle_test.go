@@ -56,7 +56,11 @@ func (brokenRefusal) RoundTrip(*http.Request) (*http.Response, error) {
 func TestARefusalThatBreaksOffIsAnErrorOfTheConnection(t *testing.T) {
 	request, err := http.NewRequestWithContext(Patient(t.Context()), http.MethodGet, "/", nil)
 	must.NoError(t, err)
-	if _, err := (&throttle{next: brokenRefusal{}}).RoundTrip(request); !errors.Is(err, io.ErrClosedPipe) {
+	response, err := (&throttle{next: brokenRefusal{}}).RoundTrip(request)
+	if err == nil {
+		response.Body.Close()
+	}
+	if !errors.Is(err, io.ErrClosedPipe) {
 		t.Error(err)
 	}
 }
