@@ -395,7 +395,7 @@ func (b *Broker) startHandlers() {
 		Witness: b.witness, Network: b.outside.Network, Ping: b.outside.Ping, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
 		Verifier: b.verifier, NewProducerID: b.newProducerID, Authenticator: b.authenticator, Authorizer: b.config.Authorizer,
 		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode, TierStatus: b.tier.Status, TierTask: b.tier.Perform,
-		ClockOffset: b.clock.Offsets, WayBack: b.wayBack, Standby: b.standby, Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
+		Clock: &b.clock, WayBack: b.wayBack, Standby: b.standby, Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
 	})
 }
 

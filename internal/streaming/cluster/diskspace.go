@@ -17,6 +17,8 @@ type DiskSpace struct {
 	SecondsLeft *int64 `json:"seconds_left,omitempty"`
 	// ClockAheadSeconds is not 0 while the broker deletes nothing by age, because its clock is so far from the cluster's.
 	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
+	// ClockUnconfirmed: it deletes nothing by age while it waits for another broker's clock.
+	ClockUnconfirmed bool `json:"clock_unconfirmed,omitempty"`
 	// EnsembleAheadSeconds is not 0 while the broker takes the clock of the ensemble's leader for wrong.
 	EnsembleAheadSeconds int64 `json:"ensemble_ahead_seconds,omitempty"`
 }

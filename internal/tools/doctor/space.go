@@ -48,10 +48,15 @@ func checkClocks(spaces []admin.DirSpace) (found Findings) {
 		if s.EnsembleAheadSeconds != 0 {
 			ensembleAhead = s.EnsembleAheadSeconds
 		}
-		if s.ClockAheadSeconds == 0 || named[s.Broker] {
+		if (s.ClockAheadSeconds == 0 && !s.ClockUnconfirmed) || named[s.Broker] {
 			continue
 		}
 		named[s.Broker] = true
+		if s.ClockUnconfirmed {
+			found.add(Warning, fmt.Sprintf("Broker %d deletes nothing by age for up to an hour: no other broker has confirmed its clock "+
+				"since it started, or since the clock jumped.", s.Broker), "Check its clock, and start the other brokers. retention.bytes works meanwhile.")
+			continue
+		}
 		found.add(Warning, fmt.Sprintf("The clock of broker %d is %s the cluster's, so it deletes nothing by age, and its disks can fill.",
 			s.Broker, aheadText(s.ClockAheadSeconds)), "Correct its clock or, if that is right, the leading coordinator's.")
 	}

@@ -136,4 +136,9 @@ func TestAWrongClockIsNamedOnce(t *testing.T) {
 	if len(found) != 1 || !strings.Contains(found[0].Problem, "coordinator is 30 days ahead") {
 		t.Error(found)
 	}
+	wrong.EnsembleAheadSeconds, wrong.ClockUnconfirmed = 0, true
+	found = checkClocks([]admin.DirSpace{wrong, wrong})
+	if len(found) != 1 || !strings.Contains(found[0].Problem, "Broker 2 deletes nothing by age") {
+		t.Error(found)
+	}
 }

@@ -123,7 +123,8 @@ func (h *partitionHandlers) describeLogDir(request *wire.Request, dir string, to
 		if space.Volume = volume.id; volume.corrected && !space.Full {
 			space.RoomBytes = max(volume.usableBytes-space.ReserveBytes, 0)
 		}
-		own, ensemble := h.clockAhead(h.runner.Now())
+		space.ClockUnconfirmed = h.clock.Waits()
+		own, ensemble := h.clock.Offsets(h.runner.Now())
 		space.ClockAheadSeconds, space.EnsembleAheadSeconds = int64(own.Seconds()), int64(ensemble.Seconds())
 		data, _ := json.Marshal(space) // numbers and strings cannot fail
 		request.AddPrivate(&answer.UnknownTags, cluster.DiskSpaceTag, data)

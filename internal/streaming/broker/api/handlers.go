@@ -26,6 +26,12 @@ import (
 	"understudy/internal/streaming/witness"
 )
 
+// Clock is a zkmode.Clock.
+type Clock interface {
+	Offsets(now time.Time) (own, ensemble time.Duration)
+	Waits() bool
+}
+
 // Parts are the parts of a started broker that its requests need.
 type Parts struct {
 	ID        cluster.BrokerID
@@ -42,13 +48,12 @@ type Parts struct {
 	DirFailed  func(dir string) bool
 	Replicas   *replication.Manager
 	TierStatus func(*commitlog.Log) *cluster.TierStatus
-	// ClockOffset is zkmode.Clock.Offsets.
-	ClockOffset func(time.Time) (own, ensemble time.Duration)
-	TierTask    func(cluster.TierTask) cluster.TierResult
-	Fetches     *replication.FetchSessions
-	Controller  *controller.Controller
-	Witness     *witness.Witness
-	Network     peers.Network
+	Clock      Clock
+	TierTask   func(cluster.TierTask) cluster.TierResult
+	Fetches    *replication.FetchSessions
+	Controller *controller.Controller
+	Witness    *witness.Witness
+	Network    peers.Network
 	// Controls reports whether this broker is the controller, and not cut off. One that is would keep a client waiting
 	// for the ensemble.
 	Controls func() bool
@@ -105,7 +110,7 @@ type (
 		logs       *commitlog.Manager
 		replicas   *replication.Manager
 		dirFailed  func(dir string) bool
-		clockAhead func(time.Time) (own, ensemble time.Duration)
+		clock      Clock
 		tierStatus func(*commitlog.Log) *cluster.TierStatus
 		fetches    *replication.FetchSessions
 		verifier   *leaders.Verifier
@@ -201,7 +206,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		faults: p.Faults,
 		partitions: &partitionHandlers{
 			node: n, logs: p.Logs, replicas: p.Replicas, dirFailed: p.DirFailed, tierStatus: p.TierStatus, verifier: p.Verifier, fetches: p.Fetches,
-			clockAhead: p.ClockOffset,
+			clock: p.Clock,
 		},
 		groups:  &groupHandlers{node: n, groups: p.Groups, logs: p.Logs},
 		sasl:    &saslHandlers{node: n, authenticator: p.Authenticator},

@@ -15,7 +15,7 @@ const (
 	clockTolerance = 10 * time.Minute
 	clockRenewal   = 10 * time.Minute // of a reading, while both clocks are trusted
 	clockRetry     = 5 * time.Second  // otherwise
-	// clockWitnessWait is how long a broker that starts alone waits for another one's clock.
+	// clockWitnessWait is how long a broker waits for another one's clock, after its start or a jump.
 	clockWitnessWait = time.Hour
 )
 
@@ -29,11 +29,12 @@ type Clock struct{ last atomic.Pointer[clockReading] }
 // clockReading has what a broker knew at a moment of this process. Only at has a monotonic reading.
 type clockReading struct {
 	at       time.Time
-	ensemble time.Time // the clock of its leader
-	cluster  time.Time // the time that counts
-	steady   time.Time // this broker's clock without the jumps since it was last trusted; zero if it never was
-	lone     bool      // no other broker has told its time
-	waits    bool      // for another broker, because a machine can boot with a wrong clock, and lead the ensemble
+	ensemble time.Time     // the clock of its leader
+	cluster  time.Time     // the time that counts
+	steady   time.Time     // this broker's clock without the jumps since it was last trusted; zero if it never was
+	lone     bool          // no other broker has told its time
+	waits    bool          // for another broker, because a machine can boot with a wrong clock, and lead the ensemble
+	waited   time.Duration // up to at
 }
 
 // clockWitnesses are the times that a broker has been told.
@@ -51,6 +52,9 @@ func readClocks(last *clockReading, at time.Time, w clockWitnesses) *clockReadin
 	proven := last != nil && !last.steady.IsZero()
 	if proven {
 		r.steady = last.steady.Add(at.Sub(last.at))
+	}
+	if last != nil && last.waits {
+		r.waited = last.waited + at.Sub(last.at)
 	}
 	jumped := proven && farAhead(own, r.steady) != 0
 	all := slices.Sorted(slices.Values(append(w.othersMs, own.UnixMilli())))
@@ -71,8 +75,8 @@ func readClocks(last *clockReading, at time.Time, w clockWitnesses) *clockReadin
 	// The ensemble agrees, but its leader can share this broker's machine.
 	case 2*earlier > len(all), !steady && 2*earlier == len(all):
 		r.cluster = time.UnixMilli(all[earlier-1])
-	case jumped && w.shared && r.lone:
-		r.cluster = r.steady
+	case jumped && w.shared && r.lone: // it may be a correction
+		r.waits = r.waited < clockWitnessWait
 	case !proven && w.awaited && r.lone:
 		r.waits = true
 	}
@@ -108,6 +112,12 @@ func (c *Clock) Offsets(now time.Time) (own, ensemble time.Duration) {
 		return last.offset(now), farAhead(last.ensemble, last.cluster)
 	}
 	return 0, 0
+}
+
+// Waits reports whether the broker has waited for another one's clock for longer than an ordinary start takes.
+func (c *Clock) Waits() bool {
+	last := c.last.Load()
+	return last != nil && last.waits && last.waited > time.Minute
 }
 
 // Run renews the reading until ctx ends.

@@ -17,24 +17,23 @@ func TestOneWrongClockNeitherDeletesNorStopsRetention(t *testing.T) {
 		wasTrusted          bool // with the right time
 		shared              bool
 	}{
-		"close":                           {own: 9 * time.Minute, others: []time.Duration{-clockRenewal, -clockRenewal}},
-		"ahead":                           {own: month, want: month},
-		"behind":                          {own: -month, want: -month, others: []time.Duration{0, 0}},
-		"the ensemble is ahead":           {ensemble: month, others: []time.Duration{0, 0}},
-		"its machine is behind":           {ensemble: -month, others: []time.Duration{0, -month}},
-		"it jumps next to one broker":     {ensemble: -month, wasTrusted: true},
-		"it jumps with the other broker":  {ensemble: month, wasTrusted: true, others: []time.Duration{month}},
-		"it jumps with this one of two":   {own: month, ensemble: month, want: month, wasTrusted: true, others: []time.Duration{0}},
-		"all brokers jump":                {own: month, want: month, wasTrusted: true, others: []time.Duration{month, month}},
-		"the only machine jumps":          {own: month, ensemble: month, wasTrusted: true},
-		"all others are set back":         {ensemble: -month, want: month, wasTrusted: true, others: []time.Duration{-month, -month}},
-		"ahead as one of two":             {own: month, want: month, others: []time.Duration{0}},
-		"ahead with the ensemble":         {own: month, ensemble: month, want: month, others: []time.Duration{0, 0}},
-		"another broker is behind":        {wasTrusted: true, others: []time.Duration{-month}},
-		"one of two boots ahead":          {own: month, ensemble: month, want: month, others: []time.Duration{0}},
-		"it jumps among Apache's brokers": {own: month, ensemble: month, want: month, wasTrusted: true, shared: true},
-		"it starts among them":            {shared: true},
-		"most have moved on":              {own: month, ensemble: month, others: []time.Duration{month, 0}},
+		"close":                            {own: 9 * time.Minute, others: []time.Duration{-clockRenewal, -clockRenewal}},
+		"ahead":                            {own: month, want: month},
+		"behind":                           {own: -month, want: -month, others: []time.Duration{0, 0}},
+		"the ensemble is ahead":            {ensemble: month, others: []time.Duration{0, 0}},
+		"its machine is behind":            {ensemble: -month, others: []time.Duration{0, -month}},
+		"it jumps next to one broker":      {ensemble: -month, wasTrusted: true},
+		"it jumps with the other broker":   {ensemble: month, wasTrusted: true, others: []time.Duration{month}},
+		"it jumps with this one of two":    {own: month, ensemble: month, want: month, wasTrusted: true, others: []time.Duration{0}},
+		"all brokers jump":                 {own: month, want: month, wasTrusted: true, others: []time.Duration{month, month}},
+		"the only machine jumps":           {own: month, ensemble: month, wasTrusted: true},
+		"all others are set back":          {ensemble: -month, want: month, wasTrusted: true, others: []time.Duration{-month, -month}},
+		"ahead as one of two":              {own: month, want: month, others: []time.Duration{0}},
+		"ahead with the ensemble":          {own: month, ensemble: month, want: month, others: []time.Duration{0, 0}},
+		"another broker is behind":         {wasTrusted: true, others: []time.Duration{-month}},
+		"one of two boots ahead":           {own: month, ensemble: month, want: month, others: []time.Duration{0}},
+		"it starts among Apache's brokers": {shared: true},
+		"most have moved on":               {own: month, ensemble: month, others: []time.Duration{month, 0}},
 	} {
 		var others []int64
 		for _, offset := range test.others {
@@ -66,6 +65,20 @@ func TestTheFirstBrokerOfSeveralWaitsForAnotherClock(t *testing.T) {
 		last = readClocks(last, now, w)
 		if last.trusts(now) != (step >= 2) {
 			t.Errorf("step %d: %+v", step, last)
+		}
+	}
+}
+
+func TestAJumpWithoutAWitnessHoldsRetentionForAnHour(t *testing.T) {
+	jump := time.UnixMilli(1_800_000_000_000)
+	var c Clock
+	c.last.Store(&clockReading{at: jump, steady: jump.Add(-2 * time.Hour)})
+	for _, minutes := range []time.Duration{0, 2, 59, 60, 61} {
+		now := jump.Add(minutes * time.Minute)
+		c.last.Store(readClocks(c.last.Load(), now, clockWitnesses{ensembleMs: now.UnixMilli(), shared: true}))
+		own, ensemble := c.Offsets(now)
+		if c.Trusted(now) != (minutes >= 60) || c.Waits() != (0 < minutes && minutes < 60) || own != 0 || ensemble != 0 {
+			t.Errorf("after %d minutes: %+v", minutes, c.last.Load())
 		}
 	}
 }
