@@ -118,7 +118,7 @@ func newConn(s *Server, nc net.Conn, leave func()) *conn {
 	c.view, c.idle = c.performCurrent, c.beforeRead
 	c.barrier = func(ok bool) { c.synced <- ok }
 	c.mu.moved = sync.NewCond(&c.mu)
-	c.mu.queue.total = &s.unfinished
+	c.mu.queue.total, c.mu.queue.totalBytes = &s.unfinished, &s.unfinishedBytes
 	c.mu.auth = append([]jute.ID{{Scheme: znode.SchemeIP, ID: c.addr.String()}}, s.certified(nc)...)
 	c.mu.stats.reset()
 	return c
@@ -350,8 +350,8 @@ func (c *conn) replyLocked(r *request, zxid jute.Zxid, code jute.Code, body []by
 // requestQueue are the requests that were read and not answered.
 type requestQueue struct {
 	queue.FIFO[request]
-	bytes int
-	total *atomic.Int64 // of all connections' queues
+	bytes             int
+	total, totalBytes *atomic.Int64 // of all connections' queues
 }
 
 func (q *requestQueue) full() bool { return q.Len() >= pendingMax || q.bytes >= pendingBytesMax }
@@ -361,12 +361,14 @@ func (q *requestQueue) first() *request { return q.At(0) }
 func (q *requestQueue) push(r request) {
 	q.bytes += r.bytes()
 	q.total.Add(1)
+	q.totalBytes.Add(int64(len(r.body)))
 	q.Push(r)
 }
 
 func (q *requestQueue) pop() {
 	q.bytes -= q.first().bytes()
 	q.total.Add(-1)
+	q.totalBytes.Add(-int64(len(q.first().body)))
 	q.Pop()
 }
 

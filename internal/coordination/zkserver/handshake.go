@@ -56,15 +56,18 @@ func (c *conn) greet() error {
 	if c.server.beginsLocal(&h.request) {
 		return c.attachLocal(h)
 	}
-	if h.request.SessionID == 0 && !h.request.HasFastExpiry {
+	if h.request.SessionID == 0 && !h.request.HasFastExpiry && c.server.unfinishedBytes.Load() > behindBytes {
 		return c.attachInTurn(h)
 	}
 	return c.attach(h)
 }
 
-// newSessionsMax is how many new sessions may be on their way through the log. They share an fsync, so fewer would slow a
-// burst. It is the default of ZooKeeper's globalOutstandingLimit.
-const newSessionsMax = 1000
+// While requests of more than behindBytes are unfinished, only newSessionsMax new sessions are on their way through the log.
+// Otherwise there is no limit: a burst of sessions shares an fsync.
+const (
+	behindBytes    = 2 << 20
+	newSessionsMax = 128
+)
 
 // attachInTurn admits new clients no faster than the log serves those that have a session. Otherwise a slow disk
 // would write only for clients that have left. Brokers and clients that return do not wait.

@@ -114,7 +114,8 @@ const (
 
 // Server serves clients of one ensemble member.
 type Server struct {
-	newSessions queue.Turns // see attachInTurn
+	newSessions     queue.Turns  // see attachInTurn
+	unfinishedBytes atomic.Int64 // of the requests in all queues
 
 	config Config
 	log    *slog.Logger

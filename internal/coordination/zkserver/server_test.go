@@ -666,7 +666,7 @@ func TestOptionsWaitForAllMembers(t *testing.T) {
 
 func TestOnlyNewClientsWaitForASlowLog(t *testing.T) {
 	s, member, addr := start(t, Config{})
-	known := open(t, addr).session
+	known, writer := open(t, addr).session, open(t, addr)
 	member.hold(true)
 	var clients []*raw
 	connect := func(request jute.ConnectRequest) {
@@ -675,17 +675,31 @@ func TestOnlyNewClientsWaitForASlowLog(t *testing.T) {
 		r.send(request.Append(nil))
 		clients = append(clients, r)
 	}
-	for range newSessionsMax + 5 {
-		connect(jute.ConnectRequest{})
+	burst := func() {
+		for range newSessionsMax + 5 {
+			connect(jute.ConnectRequest{})
+		}
 	}
+	pending := 0
+	reachTheLog := func(what string, more int) {
+		pending += more
+		eventually(t, what+" reach the log", func() bool {
+			member.mu.Lock()
+			defer member.mu.Unlock()
+			return len(member.queue) == pending
+		})
+	}
+	burst()
+	reachTheLog("all sessions", newSessionsMax+5)
+	for range 4 {
+		writer.send(writer.request(jute.OpSetData, setData("/", strings.Repeat("x", behindBytes/4), -1)))
+	}
+	reachTheLog("the writes", 4)
+	burst()
 	eventually(t, "five wait", func() bool { return s.newSessions.Waiting() == 5 })
 	connect(jute.ConnectRequest{SessionID: known.SessionID})
 	connect(jute.ConnectRequest{HasFastExpiry: true, GraceMs: 1})
-	eventually(t, "a client that returns and a broker pass", func() bool {
-		member.mu.Lock()
-		defer member.mu.Unlock()
-		return len(member.queue) == newSessionsMax+2
-	})
+	reachTheLog("a client that returns and a broker", newSessionsMax+2)
 	member.hold(false)
 	for _, r := range clients {
 		if _, err := r.frame(); err != nil {
