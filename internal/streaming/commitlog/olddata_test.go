@@ -46,18 +46,32 @@ func TestOldBeginningsOpen(t *testing.T) {
 	}
 }
 
-// TestAStoredListOfSegmentsCounts opens two logs of eight segments with one record each, after one file is deleted.
-func TestAStoredListOfSegmentsCounts(t *testing.T) {
-	archive, err := zip.OpenReader("testdata/segment-list.zip")
+// unpacked returns the configuration for the log directory in an archive of testdata.
+func unpacked(t *testing.T, name string) Config {
+	archive, err := zip.OpenReader("testdata/" + name)
 	must.NoError(t, err)
 	defer archive.Close()
 	dir := t.TempDir()
 	must.NoError(t, os.CopyFS(dir, archive))
-	must.NoError(t, os.Remove(dir+"/log/oldc-0/"+offsetName(3, logSuffix)))
 	config := testConfig(vfs.OS(), dir+"/log")
 	config.ClusterID = ""
+	return config
+}
+
+// TestAStoredListOfSegmentsCounts opens two logs of eight segments with one record each, after one file is deleted.
+func TestAStoredListOfSegmentsCounts(t *testing.T) {
+	config := unpacked(t, "segment-list.zip")
+	must.NoError(t, os.Remove(config.Dirs[0]+"/oldc-0/"+offsetName(3, logSuffix)))
 	damaged := openManager(t, config).Damaged()
 	if len(damaged) != 1 || damaged[0].EndOffset() != 8 || damaged[0].Damages()[0].First != 3 {
 		t.Errorf("%d logs are damaged, or not at offset 3", len(damaged))
+	}
+}
+
+// TestAStoredLossCounts opens a log that has given up the second of four records. Its directory has known-log-ends and scrub-position.
+func TestAStoredLossCounts(t *testing.T) {
+	l := openManager(t, unpacked(t, "given-up.zip")).All()[0]
+	if !slices.Equal(l.Losses(), []cluster.Loss{{From: 1, Next: 2}}) || l.EndOffset() != 4 || len(l.Damages()) > 0 {
+		t.Errorf("it ends at %d, with the losses %v and the damages %v", l.EndOffset(), l.Losses(), l.Damages())
 	}
 }
