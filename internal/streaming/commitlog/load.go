@@ -119,15 +119,14 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 	if err := l.fitTxnIndexes(); err != nil {
 		return err
 	}
-	return l.closeShortened()
+	return l.closeDamagedEnd()
 }
 
-// closeShortened rolls if the last segment has lost a part of a flushed batch. No copy would fit in front of later
-// batches, but a closed segment can be replaced: see Repairer.Shortened.
-func (l *loader) closeShortened() error {
+// closeDamagedEnd rolls if the last segment ends with a damage, which may be shorter or longer than its batches were. No copy
+// would then fit in front of later batches, but a closed segment can be replaced: see Repairer.Shortened.
+func (l *loader) closeDamagedEnd() error {
 	active := l.published.active()
-	torn := func(d Damage) bool { return d.To == active.length() && errors.Is(d.Cause, errTorn) }
-	if !slices.ContainsFunc(active.integrity.damages(), torn) {
+	if !slices.ContainsFunc(active.integrity.damages(), func(d Damage) bool { return d.To == active.length() }) {
 		return nil
 	}
 	if _, err := l.log.writer.roll(l.published.end, l.location.nowMs()); !errors.Is(err, logdir.ErrFull) {
@@ -520,7 +519,7 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 				return nil, 0, err
 			}
 		}
-		if end, cut, err = l.recoverOne(segments[i:], trusted, unclean, before); err != nil {
+		if end, cut, err = l.recoverOne(segments[i:], trusted, recoveryPoint, unclean, before); err != nil {
 			return nil, 0, err
 		}
 		// A snapshot above the trusted batches may not have reached the disk correctly.
@@ -673,7 +672,7 @@ func (l *loader) lastBatchOf(segments []*segment, base cluster.Offset) (found la
 // tears the end of a file, or leaves zeros where data did not reach the disk. Such damage is cut
 // off, with everything after it. Any other damaged batches were once complete: another replica can
 // repair them, and the batches after them stay.
-func (l *loader) continuesAfterDamage(s *segment, damagedAt int64, trusted cluster.Offset) (end cluster.Offset, keep bool, err error) {
+func (l *loader) continuesAfterDamage(s *segment, damagedAt int64, flushed cluster.Offset) (end cluster.Offset, keep bool, err error) {
 	size := s.size.Load()
 	found, err := l.checker.scanSegmentWith(s, size, math.MaxInt64, noEpochKnown)
 	if err != nil {
@@ -687,7 +686,7 @@ func (l *loader) continuesAfterDamage(s *segment, damagedAt int64, trusted clust
 		return 0, false, nil
 	}
 	for _, d := range found.damaged {
-		if d.First < d.Next && d.Next <= trusted { // it was flushed
+		if d.First < d.Next && d.Next <= flushed {
 			continue
 		}
 		torn, err := l.hasZeroSector(s, d)
@@ -695,8 +694,8 @@ func (l *loader) continuesAfterDamage(s *segment, damagedAt int64, trusted clust
 			return 0, false, err
 		}
 	}
-	atTrusted := trusted > s.base && found.batches[len(found.batches)-1].base == trusted
-	if bound, err := l.checker.newestOffsetConfirmed(s, found); (!bound && !atTrusted) || err != nil {
+	atFlushed := flushed > s.base && found.batches[len(found.batches)-1].base == flushed
+	if bound, err := l.checker.newestOffsetConfirmed(s, found); (!bound && !atFlushed) || err != nil {
 		return 0, false, err
 	}
 	for _, b := range found.batches {
@@ -772,22 +771,22 @@ func (l *loader) hasZeroSector(s *segment, d Damage) (bool, error) {
 	return false, nil
 }
 
-// recoverOne recovers the first of the segments. No crash can have torn its batches below trusted.
-func (l *loader) recoverOne(segments []*segment, trusted cluster.Offset, unclean bool, before lastBatch) (end cluster.Offset, cut bool, err error) {
+// recoverOne recovers the first of the segments. Its indexes hold below trusted, and no crash can have torn its batches below flushed.
+func (l *loader) recoverOne(segments []*segment, trusted, flushed cluster.Offset, unclean bool, before lastBatch) (end cluster.Offset, cut bool, err error) {
 	s, last := segments[0], len(segments) == 1
 	good, end, damage, err := l.recoverSegment(s, trusted, unclean, before)
 	if err != nil {
 		return 0, false, err
 	}
 	if damage != nil {
-		behind, keep, err := l.continuesAfterDamage(s, good, trusted)
+		behind, keep, err := l.continuesAfterDamage(s, good, flushed)
 		switch {
 		case err != nil:
 			return 0, false, err
 		case keep:
 			return behind, false, l.scanAndApply(s, behind, last)
-		case !last && end < trusted && segments[1].base == trusted:
-			return trusted, false, l.scanAndApply(s, trusted, false)
+		case !last && end < flushed && segments[1].base == flushed:
+			return flushed, false, l.scanAndApply(s, flushed, false)
 		}
 		if err := l.cutEnd(s, good, end, damage, last); err != nil {
 			return 0, false, err

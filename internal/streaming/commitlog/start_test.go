@@ -212,10 +212,13 @@ func TestRecordsAfterADamagedEndSurviveAKill(t *testing.T) {
 		data    []byte
 		damages int
 	}{
-		"cut":        {data[:len(data)-3], 1},
-		"zeroed":     {slices.Concat(data[:len(data)-len(zeros)], zeros), 1},
-		"a newline":  {slices.Concat(data, []byte{'\n'}), 0},
-		"more zeros": {slices.Concat(data, zeros), 0},
+		"cut":             {data[:len(data)-3], 1},
+		"zeroed":          {slices.Concat(data[:len(data)-len(zeros)], zeros), 1},
+		"no batch":        {data[:30], 1},
+		"only zeros":      {make([]byte, len(data)), 1},
+		"cut, then zeros": {slices.Concat(data[:len(data)-100], zeros), 1},
+		"a newline":       {slices.Concat(data, []byte{'\n'}), 0},
+		"more zeros":      {slices.Concat(data, zeros), 0},
 	} {
 		disk := stopped.Clone()
 		must.NoError(t, vfs.WriteFile(disk, path, test.data, true))
@@ -226,6 +229,9 @@ func TestRecordsAfterADamagedEndSurviveAKill(t *testing.T) {
 			if l.EndOffset() != end || len(l.Damages()) != test.damages {
 				t.Errorf("%s: the log ends at %d, not %d, and has the damages %v", name, l.EndOffset(), end, l.Damages())
 				break
+			}
+			if test.damages > 0 && !l.Repairer().Shortened(l.Damages()[0]) {
+				t.Errorf("%s: a copy of another length could not repair it", name)
 			}
 			mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "x"))
 			if got := readValues(t, l, 100, end+1, 1000); len(got) != int(end)-99 {
