@@ -73,8 +73,8 @@ func TestAJumpWithoutAWitnessHoldsRetentionForAnHour(t *testing.T) {
 	jump := time.UnixMilli(1_800_000_000_000)
 	var c Clock
 	c.last.Store(&clockReading{at: jump, steady: jump.Add(-2 * time.Hour)})
-	for _, minutes := range []time.Duration{0, 2, 59, 60, 61} {
-		now := jump.Add(minutes * time.Minute)
+	for _, minutes := range []int{0, 2, 59, 60, 61} {
+		now := jump.Add(time.Duration(minutes) * time.Minute)
 		c.last.Store(readClocks(c.last.Load(), now, clockWitnesses{ensembleMs: now.UnixMilli(), shared: true}))
 		own, ensemble := c.Offsets(now)
 		if c.Trusted(now) != (minutes >= 60) || c.Waits() != (0 < minutes && minutes < 60) || own != 0 || ensemble != 0 {
