@@ -229,7 +229,7 @@ func (r *Repairer) repair(ctx context.Context, log *commitlog.Log, replica Repli
 
 // copy calls from with one replica at a time, until it succeeds.
 func (r *Repairer) copy(ctx context.Context, sources []cluster.BrokerID, other peers.Partition, from func(peers.Partition) error) error {
-	failures := errNoSource
+	var failures error
 	for _, id := range sources {
 		err := r.visit(ctx, id, other, from)
 		if err == nil {
@@ -237,7 +237,7 @@ func (r *Repairer) copy(ctx context.Context, sources []cluster.BrokerID, other p
 		}
 		failures = errors.Join(failures, fmt.Errorf("broker %d: %w", id, err))
 	}
-	return failures
+	return cmp.Or(failures, errNoSource)
 }
 
 // visit connects other to a broker for the time of a call.

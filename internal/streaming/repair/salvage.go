@@ -46,14 +46,14 @@ func (r *Repairer) salvage(ctx context.Context, s *salvage, other peers.Partitio
 	s.cleaned, s.own, s.givenUp = s.repairer.Cleaned(), ownSource(r.Self, s.log), s.log.Losses()
 	for _, id := range r.sources(s.state, tried.absent) {
 		ask, hangUp, err := r.Connect(ctx, id)
+		var losses []cluster.Loss
 		if err == nil {
 			defer hangUp()
-			var losses []cluster.Loss
 			other.Ask = ask
 			losses, err = other.Losses(ctx)
 			s.givenUp = append(s.givenUp, losses...)
 		}
-		s.others = append(s.others, otherSource(ctx, id, other, s.log.Config().Tiered, err))
+		s.others = append(s.others, otherSource(ctx, id, other, losses, s.log.Config().Tiered, err))
 	}
 	s.refusal = r.mayGiveUp(s, damage, tried)
 	// A replica that returns would delete what is before its leader's start.

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,10 +106,21 @@ func ownSource(self cluster.BrokerID, log *commitlog.Log) *source {
 	}}
 }
 
-func otherSource(ctx context.Context, id cluster.BrokerID, other peers.Partition, tiered bool, failure error) *source {
+var errOtherLosses = errors.New("it has given up other records since the repair began")
+
+// otherSource reads a replica for as long as it has these losses. The gap of a later one would pass for a cleaner's.
+func otherSource(ctx context.Context, id cluster.BrokerID, other peers.Partition, losses []cluster.Loss, tiered bool, failure error) *source {
 	s := &source{id: id, failure: failure}
 	s.copy = func(from, _ cluster.Offset) ([]byte, cluster.Offset, error) {
-		return other.Fetch(ctx, from, fetchBytes)
+		batches, committed, err := other.Fetch(ctx, from, fetchBytes)
+		if err != nil {
+			return nil, committed, err
+		}
+		// A replica notes a loss before it has the gap.
+		if now, err := other.Losses(ctx); err != nil || !slices.Equal(now, losses) {
+			return nil, committed, cmp.Or(err, errOtherLosses)
+		}
+		return batches, committed, nil
 	}
 	s.read = func(from, end cluster.Offset) ([]piece, error) {
 		batches, committed, err := s.copy(from, end)
