@@ -27,9 +27,17 @@ const (
 	knownEndSize  = 16
 )
 
-func readKnownEnds(d *logdir.Directory) knownEnds {
-	ends := knownEnds{}
-	data, _ := vfs.ReadFile(d.FS, filepath.Join(d.Path, knownEndsName))
+// takeKnownEnds reads the file and deletes it.
+func takeKnownEnds(d *logdir.Directory) knownEnds {
+	ends, path := knownEnds{}, filepath.Join(d.Path, knownEndsName)
+	data, err := vfs.ReadFile(d.FS, path)
+	if err != nil {
+		return nil
+	}
+	_ = d.FS.Remove(path) // the next stop replaces it
+	if !d.CleanShutdown {
+		return nil
+	}
 	for ; len(data) >= knownEndSize; data = data[knownEndSize:] {
 		ends[binary.BigEndian.Uint64(data)] = cluster.Offset(binary.BigEndian.Uint64(data[8:]))
 	}

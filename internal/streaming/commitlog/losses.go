@@ -11,7 +11,10 @@ import (
 
 // lossFormat names an empty file by the time and the offsets of records that a repair has given up. Without it, their gap
 // would look like the work of a cleaner. It stays for a week, and until the log starts after the gap.
-const lossFormat = "given-up-%d-%d-%d"
+const (
+	lossPrefix = "given-up-"
+	lossFormat = lossPrefix + "%d-%d-%d"
+)
 
 func lossName(t Truncation) string { return fmt.Sprintf(lossFormat, t.TimeMs, t.From, t.End) }
 

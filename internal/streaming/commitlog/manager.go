@@ -213,9 +213,9 @@ func (m *Manager) loadAll(d *logdir.Directory) error {
 	began := m.config.Now()
 	var group errgroup.Group
 	threads := max(m.config.RecoveryThreads, 1)
-	var ends knownEnds
+	ends := takeKnownEnds(d)
 	if d.CleanShutdown {
-		threads, ends = max(threads, m.threads(loadingThreads)), readKnownEnds(d)
+		threads = max(threads, m.threads(loadingThreads))
 	}
 	group.SetLimit(threads)
 	for l := range m.keepers[d].logs {

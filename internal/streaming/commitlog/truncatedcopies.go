@@ -94,7 +94,7 @@ func (l *Log) SetOnlyCopy(only bool) { l.removed.onlyCopy.Store(only) }
 // load is called with the entries of the folder at the start. It saves most logs another listing.
 func (r *truncations) load(entries []fs.DirEntry) {
 	r.listed = !slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
-		return strings.HasPrefix(entry.Name(), "truncated-") || strings.HasPrefix(entry.Name(), "given-up-")
+		return strings.HasPrefix(entry.Name(), "truncated-") || strings.HasPrefix(entry.Name(), lossPrefix)
 	})
 }
 
