@@ -15,13 +15,15 @@ import (
 const (
 	unprunedMax  = 1000 // events; a smaller shard keeps everything
 	interestLife = 10 * time.Minute
+	sweepPause   = time.Minute
 )
 
 // interest has the partitions that were asked for, with the last time. Its lock comes after Feed.mu.
 type interest struct {
 	sync.Mutex
-	asked  map[key]time.Time
-	missed map[*shard]bool // they have dropped such a partition
+	asked   map[key]time.Time
+	missed  map[*shard]bool // they have dropped such a partition
+	sweptAt time.Time
 }
 
 func (s *shard) knows(k key) bool { return s != nil && !s.currentAt.IsZero() && !s.dropped[k] }
@@ -56,12 +58,14 @@ func (f *Feed) fitLocked(s *shard) {
 		delete(f.interest.missed, s)
 		s.restart(0, new(*s))
 	}
+	if now := f.Runner.Now(); now.Sub(f.interest.sweptAt).Abs() >= sweepPause {
+		f.interest.sweptAt = now
+		maps.DeleteFunc(f.interest.asked, func(_ key, at time.Time) bool { return now.Sub(at) > interestLife })
+	}
 	if s.unpruned < unprunedMax {
 		return
 	}
 	s.unpruned = 0
-	stale := f.Runner.Now().Add(-interestLife)
-	maps.DeleteFunc(f.interest.asked, func(_ key, at time.Time) bool { return at.Before(stale) })
 	for k := range s.copies {
 		if _, asked := f.interest.asked[k]; !asked && !f.Hosts(k.topic, k.partition) {
 			delete(s.copies, k)
