@@ -5,26 +5,31 @@ import (
 	"strings"
 )
 
-// unreleased is the version of a build without a git tag. Packagers who build from an archive set
-// it: -ldflags '-X main.unreleased=0.1.0'.
-var unreleased = "0.1.0-dev"
+// unreleased is the version of a build without a git tag. It ends in -dev, except in the candidates of a release.
+// Packagers can set it: -ldflags '-X main.unreleased=0.1.0'.
+var unreleased = "0.1.0"
 
 func version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return unreleased
 	}
-	return versionOf(info.Main.Version)
+	return versionOf(info.Main.Version, unreleased)
 }
 
 // versionOf converts the version of the module, which Go takes from git or from `go install`, to
 // the version of the program.
-func versionOf(module string) string {
-	if module == "" || module == "(devel)" { // go run, or no git
-		return unreleased
+func versionOf(module, untagged string) string {
+	commit, noTag := strings.CutPrefix(module, "v0.0.0-")
+	switch {
+	case module == "" || module == "(devel)": // go run, or no git
+		return untagged
+	case !noTag:
+		return strings.TrimPrefix(module, "v")
+	case strings.HasSuffix(untagged, "-dev"):
+		return untagged + "." + commit
+	case strings.HasSuffix(commit, "+dirty"):
+		return untagged + "+dirty"
 	}
-	if commit, ok := strings.CutPrefix(module, "v0.0.0-"); ok { // no tag yet
-		return unreleased + "." + commit
-	}
-	return strings.TrimPrefix(module, "v")
+	return untagged
 }

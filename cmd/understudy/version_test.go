@@ -3,16 +3,19 @@ package main
 import "testing"
 
 func TestVersionOf(t *testing.T) {
-	for module, want := range map[string]string{
-		"":                                     unreleased,
-		"(devel)":                              unreleased,
-		"v0.0.0-20261217090715-c4dde7054d19":   unreleased + ".20261217090715-c4dde7054d19",
-		"v0.1.0":                               "0.1.0",
-		"v0.1.0+dirty":                         "0.1.0+dirty",
-		"v0.1.1-0.20261217090723-6c0151d764f0": "0.1.1-0.20261217090723-6c0151d764f0",
+	const commit = "20261217090715-c4dde7054d19"
+	for _, c := range []struct{ module, untagged, want string }{
+		{"", "0.1.0-dev", "0.1.0-dev"},
+		{"(devel)", "0.1.0", "0.1.0"},
+		{"v0.0.0-" + commit, "0.1.0-dev", "0.1.0-dev." + commit},
+		{"v0.0.0-" + commit, "0.1.0", "0.1.0"},
+		{"v0.0.0-" + commit + "+dirty", "0.1.0", "0.1.0+dirty"},
+		{"v0.1.0", "0.1.0-dev", "0.1.0"},
+		{"v0.1.0+dirty", "0.1.0", "0.1.0+dirty"},
+		{"v0.1.1-0." + commit, "0.2.0-dev", "0.1.1-0." + commit},
 	} {
-		if got := versionOf(module); got != want {
-			t.Errorf("%q: %s, want %s", module, got, want)
+		if got := versionOf(c.module, c.untagged); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
 		}
 	}
 }
