@@ -49,7 +49,7 @@ var plans = map[string]struct {
 		broker: "advertised.listeners=PLAINTEXT://localhost:9092 listeners=PLAINTEXT://:9092 log.dirs=/var/lib/kafka/data node.id=1 " +
 			"zookeeper.connect=localhost:2181 zookeeper.connection.timeout.ms=40000",
 		member:   alone,
-		replaced: "controller.listener.names controller.quorum.voters process.roles",
+		replaced: "controller.listener.names controller.quorum.voters process.roles offsets.topic.replication.factor",
 	},
 	"KRaft, one of three controllers": {
 		environment: "KAFKA_NODE_ID=2\nKAFKA_PROCESS_ROLES=controller\nKAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER\nKAFKA_LISTENERS=CONTROLLER://:9093\n" +

@@ -82,9 +82,9 @@ func planKafka(values, environment map[string]string, files fs.FS) (Plan, error)
 	return replaceKRaft(values, files)
 }
 
-// readApache reads the variables and files of the images apache/kafka and cp-kafka. The warnings name the keys of the
+// readApache reads the variables and files of the images apache/kafka and cp-kafka. It warns of the keys of the
 // mounted file that variables replace.
-func readApache(environment map[string]string, files fs.FS) (values map[string]string, replaced []config.Warning, err error) {
+func readApache(environment map[string]string, files fs.FS) (values map[string]string, warnings []config.Warning, err error) {
 	mounted, mountedErr := readProperties(files, mountedProperties)
 	location, locationErr := readProperties(files, LocationFile)
 	settings, settingsErr := kafkaSettings(environment)
@@ -103,38 +103,20 @@ func readApache(environment map[string]string, files fs.FS) (values map[string]s
 	if len(values) == 0 {
 		maps.Copy(values, withoutConfiguration)
 	}
-	addLocalDefaults(values)
+	warnings = addLocalDefaults(values)
 	if isProtected(mounted) && !isProtected(values) {
 		return nil, nil, errors.New(mountedProperties + " has listeners with TLS or a login, and the variables replace them all by PLAINTEXT: " +
 			"set their protocol in KAFKA_LISTENERS (in the Helm chart: security.protocol), or remove them from the file")
 	}
 	for _, key := range slices.Sorted(maps.Keys(mounted)) {
 		if strings.TrimSpace(mounted[key]) != strings.TrimSpace(values[key]) {
-			replaced = append(replaced, config.Warning{Key: key, Message: "a variable replaces the value in " + mountedProperties})
+			warnings = append(warnings, config.Warning{Key: key, Message: "a variable replaces the value in " + mountedProperties})
 		}
 	}
 	if err := checkExternal(values, environment[innerVariable]); err != nil {
 		return nil, nil, err
 	}
-	return values, replaced, readSecrets(values, files)
-}
-
-// addLocalDefaults adds those of the image confluent-local to a configuration that names neither ZooKeeper nor controllers.
-// No other image starts with that, and no second broker can join.
-func addLocalDefaults(values map[string]string) {
-	if cmp.Or(values["zookeeper.connect"], values["controller.quorum.voters"], values["controller.quorum.bootstrap.servers"]) != "" {
-		return
-	}
-	defaults := map[string]string{
-		"offsets.topic.replication.factor": "1", "transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1",
-	}
-	if strings.Contains(values["listeners"]+values["advertised.listeners"], "PLAINTEXT_HOST://") {
-		defaults["listener.security.protocol.map"] = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT"
-		defaults["group.initial.rebalance.delay.ms"] = "0"
-	}
-	for key, value := range defaults {
-		values[key] = cmp.Or(values[key], value)
-	}
+	return values, warnings, readSecrets(values, files)
 }
 
 // shareUsers gives the listener EXTERNAL the PLAIN users of the inner listener, if it has the same protocol and no users

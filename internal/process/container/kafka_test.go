@@ -51,18 +51,3 @@ func TestClientsOutsideLogInAsThoseInside(t *testing.T) {
 		}
 	}
 }
-
-// .NET Aspire gives confluent-local nothing but its listeners.
-func TestBrokerThatStaysAloneNeedsOneReplica(t *testing.T) {
-	for variable, want := range map[string]string{
-		"": "111", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=2": "211", "KAFKA_ZOOKEEPER_CONNECT=z:2181": "", "KAFKA_CONTROLLER_QUORUM_VOTERS=1@c:1": "",
-	} {
-		name, value, _ := strings.Cut(variable, "=")
-		plan, err := Read(Kafka, map[string]string{"KAFKA_LISTENERS": "PLAINTEXT://localhost:29092,PLAINTEXT_HOST://:9092", name: value}, fstest.MapFS{})
-		keys := plan.Broker
-		got := keys["offsets.topic.replication.factor"] + keys["transaction.state.log.replication.factor"] + keys["transaction.state.log.min.isr"]
-		if err != nil || got != want {
-			t.Errorf("%s: %q, %v", variable, got, err)
-		}
-	}
-}
