@@ -12,11 +12,13 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"understudy/internal/platform/socket"
 	"understudy/internal/process/config"
+	"understudy/internal/security/authentication"
 	"understudy/internal/security/keystore"
 )
 
@@ -105,6 +107,9 @@ func login(properties map[string]string) (sasl.Mechanism, error) {
 	if mechanism == "GSSAPI" || mechanism == "" && module["username"] == "" { // Java's default
 		return ticketsOf(properties, module)
 	}
+	if mechanism == "OAUTHBEARER" {
+		return unsignedTokens(&authentication.Unsigned{Options: module})
+	}
 	user, password := module["username"], module["password"]
 	if user == "" {
 		return nil, errors.New(`sasl.jaas.config: write MODULE required username="NAME" password="PASSWORD";`)
@@ -120,4 +125,17 @@ func login(properties map[string]string) (sasl.Mechanism, error) {
 	default:
 		return nil, fmt.Errorf("sasl.mechanism=%s: use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or GSSAPI", mechanism)
 	}
+}
+
+func unsignedTokens(source *authentication.Unsigned) (sasl.Mechanism, error) {
+	if source.User() == "" {
+		return nil, errors.New(`sasl.mechanism=OAUTHBEARER: only unsigned tokens are supported, with unsecuredLoginStringClaim_sub="NAME"`)
+	}
+	return oauth.Oauth(func(context.Context) (oauth.Auth, error) {
+		token, err := source.Token()
+		if err != nil {
+			return oauth.Auth{}, err
+		}
+		return oauth.Auth{Token: token.AccessToken}, nil
+	}), nil
 }
