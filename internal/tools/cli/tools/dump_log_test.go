@@ -121,7 +121,12 @@ func TestTimesOfRecordsInJSON(t *testing.T) {
 			t.Errorf("%s: %v, %v", text, record, err)
 		}
 	}
-	if _, err := parseRecord(`{"value":"","time":"1970-01-01 00:00:01"}`); err == nil || !strings.Contains(err.Error(), "the zone") {
-		t.Errorf("without a zone: %v", err)
+	for field, want := range map[string]string{
+		`"time":"1970-01-01 00:00:01"`: "the zone", `"time":1500`: "the zone", `"time":"2300-01-01T00:00Z"`: "only the years",
+		`"partition":"0"`: `"partition" cannot hold a JSON string`,
+	} {
+		if _, err := parseRecord(`{"value":"",` + field + `}`); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", field, err)
+		}
 	}
 }

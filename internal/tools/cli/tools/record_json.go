@@ -90,7 +90,7 @@ func parseRecord(line string) (*kgo.Record, error) {
 	const absent = false // no value is a boolean; null would be a tombstone
 	shown := shownRecord{Partition: -1, shownPair: shownPair{Value: absent}}
 	if err := json.Unmarshal([]byte(line), &shown); err != nil {
-		return nil, err
+		return nil, explainJSON(err)
 	}
 	key, value, err := shown.stored()
 	if err != nil {
@@ -120,12 +120,35 @@ func parseRecord(line string) (*kgo.Record, error) {
 // parseRecordTime reads a time as databases and other programs write it. It needs the zone: a guess would move the record by hours.
 func parseRecordTime(text string) (time.Time, error) {
 	iso := strings.Replace(strings.ToUpper(strings.TrimSpace(text)), " ", "T", 1)
-	for _, zone := range []string{"Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " UTC", " -0700 MST"} {
-		if at, err := time.Parse("2006-01-02T15:04:05"+zone, iso); err == nil {
+	for _, clock := range []string{"15:04:05", "15:04"} {
+		for _, zone := range []string{"Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " UTC", " GMT", " -0700 MST"} {
+			at, err := time.Parse("2006-01-02T"+clock+zone, iso)
+			if err != nil {
+				continue
+			}
+			if !time.Unix(0, at.UnixNano()).Equal(at) { // the producer counts in nanoseconds
+				return time.Time{}, fmt.Errorf(`its "time" is %q: only the years 1678 to 2261 are supported`, text)
+			}
 			return at, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf(`its "time" is %q: write the date, the time and the zone, such as 2026-12-24T18:30:00Z`, text)
+	return time.Time{}, fmt.Errorf(`its "time" is %q: %s`, text, timeAdvice)
+}
+
+const timeAdvice = `write the date, the time and the zone, such as "2026-12-24T18:30:00Z"`
+
+// explainJSON replaces the messages that name Go's types.
+func explainJSON(err error) error {
+	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	switch {
+	case !ok:
+		return err
+	case wrong.Field == "":
+		return errors.New(`it is no JSON object, such as {"value":"text"}`)
+	case wrong.Field == "time":
+		return fmt.Errorf(`its "time" is a JSON %s: %s`, wrong.Value, timeAdvice)
+	}
+	return fmt.Errorf("its %q cannot hold a JSON %s", strings.ReplaceAll(wrong.Field, "shownPair.", ""), wrong.Value)
 }
 
 // unknownFields returns the names in an object that shownRecord lacks. Like package json, it ignores case.
