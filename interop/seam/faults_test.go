@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/harness"
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
@@ -99,9 +100,7 @@ func (s *stage) stutter(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	seed := uint64(time.Now().UnixNano())
-	random := rand.New(rand.NewPCG(seed, 0))
-	t.Logf("%d pauses, seed %d", count, seed)
+	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
 	servers := slices.Concat(s.Brokers, s.Brokers, s.Members) // brokers twice as often
 	for range count {
 		paused := fleet.Nodes{servers[random.IntN(len(servers))]}

@@ -1,6 +1,7 @@
 package seam
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -113,13 +114,15 @@ func (s *stage) program(kind kind) *fleet.Program {
 	return fleet.Understudy(program, os.Getenv("UNDERSTUDY_SEAM_LOG"))
 }
 
-// keepLogs shows the ends of the servers' logs after a failure, and keeps all of them in the
-// folder that UNDERSTUDY_SEAM_KEEP names.
+// keepLogs keeps the servers' logs in the folder that UNDERSTUDY_SEAM_KEEP names. After a failure it shows their ends, and
+// the folder has a default.
 func keepLogs(t *testing.T, f *fleet.Fleet) {
-	if t.Failed() {
-		t.Log(f.LogEnds())
-	}
 	keep := os.Getenv("UNDERSTUDY_SEAM_KEEP")
+	if t.Failed() {
+		keep = cmp.Or(keep, "../../bin/jobs/seam")
+		t.Log(f.LogEnds(), "The whole logs are in", keep)
+		must.NoError(t, os.MkdirAll(keep, 0o755))
+	}
 	for _, node := range f.Nodes() {
 		if text, err := os.ReadFile(node.LogFile()); err == nil && keep != "" {
 			name := fmt.Sprintf("%s-%s-%d.log", strings.ReplaceAll(t.Name(), "/", "-"), node.Name[:1], node.ID)
