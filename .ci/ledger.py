@@ -17,14 +17,18 @@ class Entry:
     processor_seconds: str
     cause: str = NO_CAUSE  # of a failure
 
+    def counts_for(self, key: str) -> bool:
+        """A change of prose ends a pass, but no failure."""
+        return self.key == key or (self.result != "passed" and self.key.split("-")[0] == key.split("-")[0])
+
 
 class Ledger:
     def __init__(self, keys: dict[str, str]) -> None:
         """Takes the present key of each job, and ignores the entries of other keys."""
         self.keys = keys
         lines = PATH.read_text().splitlines()[1:] if PATH.exists() else []
-        entries = (Entry(*line.split("\t")) for line in lines)
-        self.entries = [e for e in entries if keys.get(e.job) == e.key]
+        entries = (Entry(*line.split("\t")) for line in lines if line)
+        self.entries = [e for e in entries if e.counts_for(keys.get(e.job, ""))]
 
     def unexplained(self, job: str) -> list[Entry]:
         return [e for e in self.entries if e.job == job and e.result != "passed" and e.cause == NO_CAUSE]
@@ -40,7 +44,7 @@ class Ledger:
         self.save()
 
     def explain(self, job: str, cause: str) -> None:
-        if not self.unexplained(job) or not cause.strip():
+        if not self.unexplained(job) or cause.strip() in ("", NO_CAUSE):
             raise SystemExit(f"{job} has no failure that lacks a cause, or the cause is empty")
         for entry in self.unexplained(job):
             entry.cause = " ".join(cause.split())

@@ -19,7 +19,9 @@ from table import Job
 LOGS = Path("bin/jobs")
 AT_A_TIME = 2
 # timeout leads a process group, and passes a signal on to it. So a job ends with the runner, even after kill -9.
-BOUNDED = ["setpriv", "--pdeathsig", "TERM", "timeout", "--verbose", "--kill-after", "30s", "80m"]
+# The trap keeps timeout alive until it sends KILL, for servers that hang in their stop.
+BOUNDED = ["setpriv", "--pdeathsig", "TERM", "timeout", "--verbose", "--kill-after", "30s", "3h",
+           "bash", "-c", 'trap "sleep infinity" TERM; "$@"; exit', "job"]
 
 
 class Attempt:
@@ -43,6 +45,7 @@ class Attempt:
             os.killpg(self.process.pid, signal.SIGKILL)  # servers that it has left
         say(f"{'passed' if self.passed else 'FAILED'} {self.seconds:5.0f} s, {processor_seconds:5.0f} s of processor  {self.title}")
         if not self.passed:
+            self.log = self.log.rename(self.log.with_suffix(time.strftime(".failed-%d-%H%M%S.log")))  # a repetition keeps it
             lines = [line for line in self.log.read_text(errors="replace").splitlines() if not line.startswith(("ok ", "? ", "=== "))]
             if len(lines) > 120:  # the reason is at either end: logs of servers can follow it
                 lines[60:-60] = ["[...]", *(line for line in lines[60:-60] if line.startswith(("--- FAIL", "FAIL")))]
@@ -53,35 +56,48 @@ def say(text: str) -> None:
     print(text, flush=True)
 
 
-def execute(jobs: Iterable[Job], keys: dict[str, str], deadline: float = math.inf) -> Iterator[Attempt]:
-    """Begins jobs in their order until the deadline, and yields each when it has ended."""
-    running: dict[int, Attempt] = {}
+class Queue:
+    """Jobs that begin in their order, AT_A_TIME at most."""
 
-    def has_room(job: Job) -> bool:
-        return len(running) < AT_A_TIME and not job.row.alone and not any(a.job.row.alone for a in running.values())
+    def __init__(self, jobs: Iterable[Job]) -> None:
+        self.rest = iter(jobs)
+        self.head = next(self.rest, None)
+        self.running: dict[int, Attempt] = {}
 
-    def wait() -> Iterator[Attempt]:
-        pid, status, usage = os.wait4(-1, 0)
-        if attempt := running.pop(pid, None):  # as a container's first process, the runner also gets orphans
-            attempt.end(status, usage.ru_utime + usage.ru_stime)
-            yield attempt
+    def has_room(self, job: Job) -> bool:
+        jobs = [job, *(a.job for a in self.running.values())]
+        return len(jobs) <= (1 if any(j.row.alone for j in jobs) else AT_A_TIME)
 
-    for job in jobs:
-        while running and not has_room(job):
-            yield from wait()
-        if time.monotonic() >= deadline:
-            break
-        attempt = Attempt(job, keys.get(job.name, ""))
-        running[attempt.process.pid] = attempt
-    while running:
-        yield from wait()
+    def fill(self, keys: dict[str, str], deadline: float) -> None:
+        while self.head and self.has_room(self.head) and time.monotonic() < deadline:
+            attempt = Attempt(self.head, keys.get(self.head.name, ""))
+            self.running[attempt.process.pid], self.head = attempt, next(self.rest, None)
+
+
+def by_priority(jobs: list[Job]) -> list[Queue]:
+    """Jobs that yield have their own queue, and use the time in which the others wait."""
+    return [Queue([job for job in jobs if job.row.command.startswith("yield") == yields]) for yields in (False, True)]
+
+
+def execute(queues: list[Queue], keys: dict[str, str], deadline: float = math.inf) -> Iterator[Attempt]:
+    """Begins jobs until the deadline, and returns each when it has ended."""
+    while True:
+        for queue in queues:
+            queue.fill(keys, deadline)
+        if not any(queue.running for queue in queues):
+            return
+        pid, status, usage = os.wait4(-1, 0)  # as a container's first process, the runner also gets orphans
+        for queue in queues:
+            if attempt := queue.running.pop(pid, None):
+                attempt.end(status, usage.ru_utime + usage.ru_stime)
+                yield attempt
 
 
 def prepare(jobs: list[Job]) -> list[Job]:
     """Provides what the jobs need, and returns those that can run."""
     needs = dict.fromkeys(need for job in jobs for need in job.row.needs.split())
     steps = [Job(f"need/{need}", "", table.Row("", "need_$1", alone=True), (need,)) for need in needs]
-    lacking = {a.job.words[0] for a in execute(steps, {}) if not a.passed}
+    lacking = {a.job.words[0] for a in execute([Queue(steps)], {}) if not a.passed}
     return [job for job in jobs if lacking.isdisjoint(job.row.needs.split())]
 
 
@@ -90,21 +106,31 @@ def conclude(passed: int, failed: list[str]) -> bool:
     return not failed
 
 
+def lock(kind: int) -> None:
+    """Lasts until the process ends. Another command would replace the program that .ci/qualify tests."""
+    try:
+        fcntl.flock(os.open(LOGS, os.O_RDONLY), kind | fcntl.LOCK_NB)
+    except BlockingIOError:
+        raise SystemExit("other checks run in this folder, and .ci/qualify needs it alone: use another clone") from None
+
+
 def run(jobs: list[Job]) -> bool:
+    lock(fcntl.LOCK_SH)
     began = time.monotonic()
-    passed = {a.job.name for a in execute(prepare(jobs), {}) if a.passed}
+    passed = {a.job.name for a in execute(by_priority(prepare(jobs)), {}) if a.passed}
     say(f"it took {time.monotonic() - began:.0f} s")
     return conclude(len(passed), [job.name for job in jobs if job.name not in passed])
 
 
 def explore(jobs: list[Job], deadline: float) -> bool:
+    lock(fcntl.LOCK_SH)
     ready = prepare(jobs)
 
     def rounds() -> Iterator[Job]:
         while ready:
             yield from random.sample(ready, len(ready))
 
-    attempts = list(execute(rounds(), {}, deadline))
+    attempts = list(execute([Queue(rounds())], {}, deadline))
     failed = [a.title for a in attempts if not a.passed] + [job.name for job in jobs if job not in ready]
     return conclude(sum(a.passed for a in attempts), failed)
 
@@ -118,21 +144,21 @@ def qualify(fixed: list[Job], jobs: list[Job], deadline: float, check: bool, cau
     require_unchanged("status", "--porcelain")
     commit = table.output("git", "rev-parse", "HEAD").strip()
     if not check:
-        try:
-            fcntl.flock(os.open(LOGS, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)  # until the process ends
-        except BlockingIOError:
-            raise SystemExit("another .ci/qualify runs in this folder") from None
+        lock(fcntl.LOCK_EX)
     book = ledger.Ledger({job.name: job.key() for job in fixed})
     if cause:
         book.explain(*cause)
         return True
     if not check:
-        for a in execute(prepare([job for job in jobs if book.state(job.name) == "open"]), book.keys, deadline):
+        for a in execute(by_priority(prepare([job for job in jobs if book.state(job.name) == "open"])), book.keys, deadline):
             require_unchanged("diff", "--name-only", commit)
             book.add(a.job.name, a.passed, a.seconds, a.processor_seconds)
-    states = [book.state(job.name) for job in jobs]
-    say(f"{states.count('open')} of {len(jobs)} jobs have yet to run")
-    return conclude(states.count("passed"), [job.name for job in jobs if book.state(job.name) == "failed"]) and "open" not in states
+    passed, failed, waiting = ([job.name for job in jobs if book.state(job.name) == state] for state in ("passed", "failed", "open"))
+    rows = ", ".join(dict.fromkeys(name.split("/")[0] for name in waiting))
+    say(f"{len(waiting)} of {len(jobs)} jobs have yet to run" + (rows and f", in {rows}"))
+    if failed:
+        say("A failed job runs again after a change of its code, or after --cause.")
+    return conclude(len(passed), failed) and not waiting
 
 
 def duration(text: str) -> float:

@@ -9,7 +9,7 @@ HERE = Path(__file__).parent
 
 
 def row(name: str, command: str = "true", tier: str = "qualify", more: str = "alone = true") -> str:
-    return f"[{name}]\ntier = '{tier}'\nfiles = '{name}'\ncommand = 'echo {name}${{1-}} >>bin/ran; {command}'\n{more}\n"
+    return f"[{name}]\ntier = '{tier}'\nfiles = '{name} {name}.md'\ncommand = 'echo {name}${{1-}} >>bin/ran; {command}'\n{more}\n"
 
 
 class Commands(unittest.TestCase):
@@ -50,11 +50,16 @@ class Commands(unittest.TestCase):
         self.begin(row("a", "echo >bin/pipe; touch bin/a", more=""), row("b", "cat bin/pipe; touch bin/b", more=""), row("c", "ls bin/{a,b}"))
         self.shell(".ci/run a b c")
 
+    def test_a_job_that_yields_runs_next_to_any(self) -> None:
+        self.begin(row("a", "echo >bin/pipe"), row("b"), "[c]\ntier = 'qualify'\ncommand = 'yield; cat bin/pipe'")
+        self.shell(".ci/run a b c")
+
     def test_a_killed_run_resumes_in_another_clone(self) -> None:
         self.begin(row("a"), row("b", "[ ! -p bin/pipe ] || sleep infinity >bin/pipe"), row("c"))
         with subprocess.Popen([".ci/qualify"], cwd=self.root, stdout=subprocess.DEVNULL) as runner, (self.root / "bin/pipe").open() as pipe:
             try:
-                self.assertIn("another .ci/qualify", self.shell(".ci/qualify", 1))
+                for other in ".ci/qualify", ".ci/run a", ".ci/explore":
+                    self.assertIn("use another clone", self.shell(other, 1))
             finally:
                 runner.kill()
             pipe.read()  # until the job has ended, too
@@ -66,7 +71,7 @@ class Commands(unittest.TestCase):
     def test_keys(self) -> None:
         self.begin(row("a"), row("b"))
         self.expect(".ci/qualify --for 0s", 1, "")
-        for change, ran in ("touch letter", "a b"), ("echo >letter", ""), ("touch b", "b"), ("echo >source", "a b"):
+        for change, ran in ("touch letter", "a b"), ("echo >letter", ""), ("touch b", "b"), ("touch a.md", "a"), ("echo >source", "a b"):
             self.commit(change)
             self.expect(".ci/qualify", 0, ran)
         self.assertEqual(self.shell("cut -f1 .ci/ledger.tsv").split(), ["job", "a", "b"])
@@ -74,12 +79,13 @@ class Commands(unittest.TestCase):
     def test_a_failure_needs_a_cause_and_a_pass(self) -> None:
         self.begin(row("a", "ls bin/room"))
         self.expect(".ci/qualify", 1, "a")
+        self.commit("touch a.md")
         self.expect("touch bin/room; .ci/qualify", 1, "")
         self.expect(".ci/qualify --cause a ' '", 1, "")
         self.expect(".ci/qualify --cause a 'a full disk'", 0, "")
         self.expect(".ci/qualify --check", 1, "")
         self.expect(".ci/qualify", 0, "a")
-        self.shell("grep 'failed.*a full disk' .ci/ledger.tsv")
+        self.shell("grep 'failed.*a full disk' .ci/ledger.tsv; grep bin/room bin/jobs/a.failed-*")
 
     def test_only_a_commit_is_qualified(self) -> None:
         self.begin(row("a", "echo >source"))

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import ledger
 
+SHELL = ".ci/common .ci/skips"  # files of every job
+
 
 def output(*command: str) -> str:
     return subprocess.check_output(command, text=True)
@@ -41,9 +43,12 @@ class Job:
         return (self.name + "/").startswith(name.rstrip("/") + "/")
 
     def key(self) -> str:
-        """Hashes the command, and the inputs as git's index has them. It is the same in every clone."""
-        files = [output("git", "ls-files", "--stage", "--", *paths.split(), f":!{ledger.PATH}") for paths in self.inputs]
-        return hashlib.sha256(repr((self.row.command, self.words, files)).encode()).hexdigest()[:16]
+        """Hashes the command, and the inputs as git's index has them: CODE-PROSE. It is the same in every clone."""
+        files = [line for paths in self.inputs
+                 for line in output("git", "ls-files", "--stage", "--", *paths.split(), f":!{ledger.PATH}").splitlines()]
+        code = (self.row.command, self.words, [line for line in files if not line.endswith(".md")])
+        prose = [line for line in files if line.endswith(".md")]
+        return "-".join(hashlib.sha256(repr(part).encode()).hexdigest()[:12] for part in (code, prose))
 
 
 def read() -> list[Job]:
@@ -57,7 +62,7 @@ def read() -> list[Job]:
             raise SystemExit(f"jobs.toml: {name}: there is no tier {row.tier}")
         if not lines or not set(row.change) <= set(lines):
             raise SystemExit(f"jobs.toml: {name}: `each` prints nothing, or not all lines of `change`")
-        shared = (program, helpers) if "program" in row.needs.split() else (program,)
+        shared = (program, SHELL, helpers) if "program" in row.needs.split() else (program, SHELL)
         for line in lines:
             words = tuple(line.split())
             files = row.files.replace("$1", words[0]) if words else row.files

@@ -43,3 +43,10 @@ jobs:
           go-version-file: go.mod
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo env PATH="$PATH" .ci/${{ matrix.command }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: ${{ matrix.command }}
+          path: |
+            bin/jobs
+            **/testdata/fuzz
