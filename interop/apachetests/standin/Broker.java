@@ -111,6 +111,9 @@ final class Broker {
     server = new Server("broker", settings);
     server.await(() -> server.output().contains("Kafka Server started"));
     config._brokerId_$eq(Integer.parseInt(server.logged("KafkaServer id"))); // it may be generated
+    if (Boolean.parseBoolean(settings.getProperty("remote.log.storage.system.enable"))) {
+      TieredStore.askForMetadataTopic(probe);
+    }
   }
 
   public void shutdown() throws IOException, InterruptedException {

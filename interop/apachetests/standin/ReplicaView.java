@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Properties;
+import java.util.TreeMap;
 import java.util.function.Supplier;
 import kafka.log.UnifiedLog;
 import org.apache.kafka.common.TopicPartition;
@@ -25,6 +26,7 @@ import org.apache.kafka.common.record.FileRecords;
 import org.apache.kafka.common.requests.DescribeConfigsResponse.ConfigSource;
 import org.apache.kafka.storage.internals.checkpoint.LeaderEpochCheckpointFile;
 import org.apache.kafka.storage.internals.epoch.LeaderEpochFileCache;
+import org.apache.kafka.storage.internals.log.EpochEntry;
 import org.apache.kafka.storage.internals.log.FetchDataInfo;
 import org.apache.kafka.storage.internals.log.LogConfig;
 import org.apache.kafka.storage.internals.log.LogDirFailureChannel;
@@ -181,11 +183,28 @@ record ReplicaView(Broker broker, TopicPartition topicPartition, Supplier<File> 
     return Option.apply(Uuid.fromString(text.split("topic_id: ")[1].trim()));
   }
 
+  /** The file can lack the latest epochs. They are in the batches, where a recovery finds them. */
   public Option<LeaderEpochFileCache> leaderEpochCache() throws IOException {
-    var file =
-        new LeaderEpochCheckpointFile(
-            new File(dir(), "leader-epoch-checkpoint"), new LogDirFailureChannel(1));
-    return Option.apply(new LeaderEpochFileCache(topicPartition, file, /* scheduler= */ null));
+    var entries = new TreeMap<Integer, EpochEntry>();
+    epochFile(dir()).read().forEach(entry -> entries.put(entry.epoch, entry));
+    for (File file : LogsView.files(dir(), "\\d+\\.log")) {
+      FileRecords records = new Segment(file).log();
+      for (var batch : records.batches()) {
+        int epoch = batch.partitionLeaderEpoch();
+        if (epoch >= 0 && entries.ceilingKey(epoch) == null) {
+          entries.put(epoch, new EpochEntry(epoch, batch.baseOffset()));
+        }
+      }
+      records.closeHandlers();
+    }
+    var whole = epochFile(Attempt.current.folder().toFile());
+    whole.write(entries.values());
+    return Option.apply(new LeaderEpochFileCache(topicPartition, whole, /* scheduler= */ null));
+  }
+
+  private static LeaderEpochCheckpointFile epochFile(File folder) throws IOException {
+    return new LeaderEpochCheckpointFile(
+        new File(folder, "leader-epoch-checkpoint"), new LogDirFailureChannel(1));
   }
 
   public ProducerStateManager producerStateManager() {

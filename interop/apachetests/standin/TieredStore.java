@@ -5,10 +5,12 @@ import java.io.IOException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.CountDownLatch;
+import org.apache.kafka.common.message.MetadataRequestData;
 import org.apache.kafka.server.log.remote.storage.LocalTieredStorage;
 
 /**
@@ -40,7 +42,14 @@ final class TieredStore {
           settings.getProperty("remote.log.storage.manager.impl.prefix", "rsm.config.") + "dir";
       settings.putIfAbsent(key, Attempt.current.folder().toString());
       dir = settings.getProperty(key);
+      settings.put("understudy.remote.delete.delay.ms", "0");
     }
+  }
+
+  /** Apache's brokers create this topic at their start, and ours after the first tiered topic. */
+  static void askForMetadataTopic(Probe probe) throws IOException {
+    var topic = new MetadataRequestData.MetadataRequestTopic().setName("__remote_log_metadata");
+    probe.ask(new MetadataRequestData().setTopics(List.of(topic)), 9);
   }
 
   /** Returns Apache's plugin, with which tests read what our brokers have written. */
