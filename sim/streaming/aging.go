@@ -146,7 +146,7 @@ func (l *lifetime) live() {
 		l.await("the last deletion", l.catchUp)
 	}
 	l.skipTo(max(l.Now(), l.latest) + month - 2*day)
-	l.Advance(l.Now()+2*time.Second, nil) // so long does an idle standby need to learn where its source's logs begin
+	l.Advance(l.Now()+10*time.Second, nil) // a standby learns log starts in several long polls, and each skip cuts those off
 	l.skip(day)
 	l.skip(day)
 	l.checkSizes(young)
