@@ -111,7 +111,7 @@ def lock(kind: int) -> None:
     try:
         fcntl.flock(os.open(LOGS, os.O_RDONLY), kind | fcntl.LOCK_NB)
     except BlockingIOError:
-        raise SystemExit("other checks run in this folder, and .ci/qualify needs it alone: use another clone") from None
+        raise SystemExit("other checks run in this folder, and .ci/qualify needs it alone: wait, or use another clone") from None
 
 
 def run(jobs: list[Job]) -> bool:
@@ -151,7 +151,8 @@ def qualify(fixed: list[Job], jobs: list[Job], deadline: float, check: bool, cau
         return True
     if not check:
         for a in execute(by_priority(prepare([job for job in jobs if book.state(job.name) == "open"])), book.keys, deadline):
-            require_unchanged("diff", "--name-only", commit)
+            if a.passed:  # an edit must not hide a failure
+                require_unchanged("diff", "--name-only", commit)
             book.add(a.job.name, a.passed, a.seconds, a.processor_seconds)
     passed, failed, waiting = ([job.name for job in jobs if book.state(job.name) == state] for state in ("passed", "failed", "open"))
     rows = ", ".join(dict.fromkeys(name.split("/")[0] for name in waiting))

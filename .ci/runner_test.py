@@ -93,6 +93,11 @@ class Commands(unittest.TestCase):
         self.expect(".ci/qualify", 1, "")
         self.assertFalse((self.root / ".ci/ledger.tsv").exists())
 
+    def test_an_edit_hides_no_failure(self) -> None:
+        self.begin(row("a", "echo >source; false"))
+        self.expect(".ci/qualify", 1, "a")
+        self.expect("git checkout source; .ci/qualify", 1, "")
+
     def test_release_needs_a_full_ledger(self) -> None:
         self.begin(row("a"), row("b"))
         self.commit("mkdir packaging; echo 'exit 42' >packaging/publisher")  # where the build begins
