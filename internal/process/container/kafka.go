@@ -40,9 +40,7 @@ var capitals = strings.NewReplacer(
 
 // withoutConfiguration is what apache/kafka runs without variables and files: a single broker for
 // clients on the same machine.
-var withoutConfiguration = map[string]string{
-	"broker.id": "1", "listeners": "PLAINTEXT://:9092", "advertised.listeners": "PLAINTEXT://localhost:9092",
-}
+var withoutConfiguration = map[string]string{"listeners": "PLAINTEXT://:9092", "advertised.listeners": "PLAINTEXT://localhost:9092"}
 
 func readKafka(environment map[string]string, files fs.FS) (Plan, error) {
 	if isBitnamiKafka(environment, files) {
@@ -56,6 +54,7 @@ func readKafka(environment map[string]string, files fs.FS) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
+	addLocalID(values, files)
 	plan, err := planKafka(values, environment, files)
 	plan.Warnings = slices.Concat(plan.Warnings, replaced, folders)
 	return plan, err
