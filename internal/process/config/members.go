@@ -1,6 +1,8 @@
 package config
 
 import (
+	"errors"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -127,7 +129,10 @@ func (s *settings) members(c *Zoo, myid string) {
 	if myid == "" {
 		source = filepath.Join(c.DataDir, "myid")
 		data, err := os.ReadFile(source)
-		if err != nil {
+		if errors.Is(err, fs.ErrPermission) {
+			s.problems.add("myid", source, "cannot be read: "+fs.ErrPermission.Error(), "let the server's user read it")
+			return
+		} else if err != nil {
 			s.problems.add("myid", source, "cannot be read, and an ensemble's members need it", "write this member's number N of server.N into it")
 			return
 		}

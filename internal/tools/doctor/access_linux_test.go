@@ -19,6 +19,31 @@ import (
 	"understudy/internal/tools/doctor"
 )
 
+// dropRoot lets this goroutine read files as nobody, because root may read everything. It has no effect for other users.
+func dropRoot() (undo func()) {
+	runtime.LockOSThread()
+	_ = syscall.Setfsuid(65534)
+	return func() {
+		_ = syscall.Setfsuid(os.Geteuid())
+		runtime.UnlockOSThread()
+	}
+}
+
+func TestDoctorNamesTheUserWhoMayNotReadMyid(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "zoo.cfg")
+	must.NoError(t, os.WriteFile(path, []byte("initLimit=5\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\ndataDir="+dir), 0o644))
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "myid"), []byte("1"), 0))
+	for _, open := range []string{filepath.Dir(dir), dir, path} {
+		must.NoError(t, os.Chmod(open, 0o755))
+	}
+	defer dropRoot()()
+	found, err := doctor.DiagnoseFile(path)
+	if err != nil || len(found) != 1 || !strings.Contains(found[0].Problem, "as this user: myid") {
+		t.Errorf("%v, %v", found, err)
+	}
+}
+
 // TestDoctorNamesUnreadableFiles takes the permissions from each file and folder of a broker and a coordinator in turn.
 func TestDoctorNamesUnreadableFiles(t *testing.T) {
 	t.Parallel()
@@ -40,10 +65,7 @@ func TestDoctorNamesUnreadableFiles(t *testing.T) {
 	}
 	walk(filepath.Dir(data), func(path string) { must.NoError(t, os.Chmod(path, 0o755)) })
 	diagnose := func(dir string) string {
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		_ = syscall.Setfsuid(65534) // root may read everything; it has no effect for other users
-		defer func() { _ = syscall.Setfsuid(os.Geteuid()) }()
+		defer dropRoot()()
 		found, err := doctor.DiagnoseData(dir, func(int64, int64) {})
 		if err != nil {
 			return "error: " + err.Error()

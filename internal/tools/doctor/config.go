@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -49,7 +50,11 @@ func DiagnoseFile(path string) (Findings, error) {
 		for _, problem := range problems {
 			remedy := problem.Remedy
 			problem.Remedy = ""
-			found.add(Critical, "The server refuses to start: "+problem.String()+".", sentence(cmp.Or(remedy, "correct the value"))).reason = problem.Reason
+			verdict := "The server refuses to start: "
+			if strings.Contains(problem.Reason, fs.ErrPermission.Error()) {
+				verdict, remedy = "The server would not start as this user: ", "if it runs as another user, run doctor as that one; otherwise correct the permissions"
+			}
+			found.add(Critical, verdict+problem.String()+".", sentence(cmp.Or(remedy, "correct the value"))).reason = problem.Reason
 		}
 	} else if err != nil {
 		return nil, err
