@@ -31,7 +31,7 @@ func command() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	root.AddCommand(startCommand(), stopCommand(), coordinatorCommand(), brokerCommand(), containerCommand(), verifyCommand(), toolCommand())
+	root.AddCommand(startCommand(), stopCommand(), coordinatorCommand(), brokerCommand(), containerCommand(), verifyCommand(), toolCommand(), versionCommand())
 	root.AddCommand(cli.StrictFlags(demoCommand(), explainCommand())...)
 	root.AddCommand(cli.Commands()...)
 	root.InitDefaultHelpCmd()

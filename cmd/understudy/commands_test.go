@@ -86,3 +86,17 @@ func TestFlagsThatAreRefusedBeforeAnyWork(t *testing.T) {
 		}
 	}
 }
+
+func TestVersionAsACommand(t *testing.T) {
+	want, _ := execute(t, "--version")
+	if got, err := execute(t, "version"); err != nil || got != want {
+		t.Errorf("%q, %v; want %q", got, err, want)
+	}
+}
+
+func TestZooKeepersPortInThePlaceOfABrokers(t *testing.T) {
+	_, err := execute(t, "cluster", "--cluster", startServers(t, understudy.Config{}).ZooKeeper())
+	if err == nil || !strings.Contains(err.Error(), "ZooKeeper") {
+		t.Error(err)
+	}
+}

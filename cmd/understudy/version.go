@@ -1,13 +1,24 @@
 package main
 
 import (
+	"fmt"
 	"runtime/debug"
 	"strings"
+
+	"github.com/spf13/cobra"
 )
 
 // unreleased is the version of a build without a git tag. It ends in -dev, except in the candidates of a release.
 // Packagers can set it: -ldflags '-X main.unreleased=0.1.0'.
 var unreleased = "0.1.0"
+
+// versionCommand is another spelling of --version.
+func versionCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "version", Short: "Print the version", Hidden: true, Args: cobra.NoArgs,
+		Run: func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), "understudy version", version()) },
+	}
+}
 
 func version() string {
 	info, ok := debug.ReadBuildInfo()
