@@ -55,6 +55,12 @@ func Sleep(ctx context.Context, r Runner, pause time.Duration) bool {
 	return r.Wait(ctx, r.Now().Add(pause))
 }
 
+// Rest returns how long a loop rests after work that took some time, so that other work gets factor times as much. The
+// result is bounded, because the time can include an outage of another server, or a pause of this process.
+func Rest(factor int, took time.Duration) time.Duration {
+	return time.Duration(factor) * min(took, 2*time.Second)
+}
+
 // wakesMax is how many channels a call of Wait can have.
 const wakesMax = 3
 

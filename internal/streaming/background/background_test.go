@@ -130,3 +130,11 @@ func TestSteppedRunsOnlyWhatIsStillWanted(t *testing.T) {
 		t.Errorf("ran %q", ran)
 	}
 }
+
+func TestALongPauseCausesNoLongRest(t *testing.T) {
+	for took, want := range map[time.Duration]time.Duration{time.Second: 5 * time.Second, 72 * time.Hour: 10 * time.Second} {
+		if got := Rest(5, took); got != want {
+			t.Errorf("after %v: %v, want %v", took, got, want)
+		}
+	}
+}

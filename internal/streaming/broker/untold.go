@@ -22,7 +22,7 @@ func (b *Broker) followStatesWhileUntold(ctx context.Context) {
 			}
 			before = len(served)
 			b.followStates(ctx, served)
-			if !background.Sleep(ctx, b.runner, max(health.Recheck, 9*b.runner.Now().Sub(began))) {
+			if !background.Sleep(ctx, b.runner, max(health.Recheck, background.Rest(9, b.runner.Now().Sub(began)))) {
 				return
 			}
 		}

@@ -69,7 +69,7 @@ func (m *manager) run(ctx context.Context) {
 				clear(m.complete)
 			})
 		}
-		background.Sleep(ctx, m.runner, min(restFactor*m.runner.Now().Sub(began), settingsPeriod))
+		background.Sleep(ctx, m.runner, background.Rest(restFactor, m.runner.Now().Sub(began)))
 	}
 }
 
@@ -117,7 +117,8 @@ func (m *manager) mirror(ctx context.Context, state *stored, view *source.View, 
 	if began := m.runner.Now(); all {
 		m.setProblems(ofSettings, m.mirrorSettings(ctx, view))
 		m.setProblems(ofRights, append(m.mirrorRights(ctx, view), m.checkFence(ctx, view)...))
-		m.settingsAt = began.Add(max(settingsPeriod, 4*restFactor*m.runner.Now().Sub(began)))
+		took := m.runner.Now().Sub(began)
+		m.settingsAt = began.Add(max(settingsPeriod, took+background.Rest(4*restFactor, took)))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

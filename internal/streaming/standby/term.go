@@ -70,7 +70,7 @@ func (t *term) follows() bool {
 const (
 	// How often the controller's broker reads the source's metadata, and the others. Failures make them read sooner.
 	managerPeriod, othersPeriod = time.Second, 5 * time.Second
-	// A loop that reads a large source rests for restFactor times as long as that has taken.
+	// For background.Rest, in the loops that read a large source.
 	restFactor = 5
 	restMin    = 100 * time.Millisecond
 )
@@ -79,7 +79,7 @@ func (t *term) watchSource(ctx context.Context) {
 	for ctx.Err() == nil && t.state.Load().Loss == nil {
 		began := t.runner.Now()
 		_, err := t.source.Refresh(ctx)
-		rest := max(restMin, restFactor*t.runner.Now().Sub(began))
+		rest := max(restMin, background.Rest(restFactor, t.runner.Now().Sub(began)))
 		switch was := t.failure.Load(); {
 		case err != nil:
 			if rest = 5 * restMin; was == nil && ctx.Err() == nil {

@@ -13,6 +13,7 @@ import (
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/acl"
+	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/registry"
 )
 
@@ -81,7 +82,7 @@ func (a *Authorizer) Run(ctx context.Context) {
 		select { // while many lists change, reading all of them must not hold up the writes
 		case <-ctx.Done():
 			return
-		case <-time.After(9 * time.Since(began)):
+		case <-time.After(background.Rest(9, time.Since(began))):
 		}
 	}
 }
