@@ -41,6 +41,7 @@ type member struct {
 	positions   map[cluster.TopicPartition]cluster.Offset
 	committed   map[cluster.TopicPartition]cluster.Offset
 	leaders     map[cluster.TopicPartition]*leaders
+	polls       int
 	committing  bool
 	lastOK      time.Duration // when its coordinator last said that all is well
 	okTerm      term
@@ -527,6 +528,9 @@ func (m *member) poll() {
 		return
 	}
 	target := targets[w.Rand.IntN(len(targets))]
+	if m.polls++; w.Calm { // bounds of time apply now, and a real consumer leaves out no leader
+		target = targets[m.polls%len(targets)]
+	}
 	wants := map[cluster.TopicPartition]wanted{}
 	for _, tp := range byLeader[target] {
 		wants[tp] = wanted{m.leaders[tp].id, m.positions[tp], m.leaders[tp].epoch}
