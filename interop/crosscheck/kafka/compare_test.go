@@ -142,6 +142,7 @@ type comparison struct {
 	// "leader epochs"); inLoose means that the current part is about one of them.
 	loose   map[string]bool
 	inLoose bool
+	topics  []*topicState // for answers that name a topic only by its id
 	// uneven means that values of different lengths were bound or accepted. Then the answers' sizes
 	// are not compared.
 	uneven bool
@@ -220,7 +221,7 @@ func (c *comparison) values(path, field string, reference, candidate reflect.Val
 		if dir, ok := reference.Interface().(kmsg.DescribeLogDirsResponseDirTopic); ok {
 			c.internal = dir.Topic == "__consumer_offsets"
 		}
-		if name, ok := topicOf(reference); ok {
+		if name, ok := c.topicOf(reference); ok {
 			c.inLoose = c.loose[name]
 		}
 		for i := range reference.NumField() {
@@ -240,7 +241,12 @@ func (c *comparison) values(path, field string, reference, candidate reflect.Val
 }
 
 // topicOf is the name of the topic that a part of an answer is about, if it has one.
-func topicOf(v reflect.Value) (string, bool) {
+func (c *comparison) topicOf(v reflect.Value) (string, bool) {
+	if id := v.FieldByName("TopicID"); id.IsValid() && !id.IsZero() {
+		if i := slices.IndexFunc(c.topics, func(topic *topicState) bool { return topic.id == id.Interface() }); i >= 0 {
+			return c.topics[i].name, true
+		}
+	}
 	field := v.FieldByName("Topic")
 	if field.Kind() == reflect.Pointer {
 		field = field.Elem()

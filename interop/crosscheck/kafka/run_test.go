@@ -221,7 +221,7 @@ func (r *run) finish(x *sent) kmsg.Response {
 			delete(side.conns, key)
 		}
 	}
-	c := &comparison{bindings: r.bindings, request: x.step.request, places: &r.places, loose: r.loose}
+	c := &comparison{bindings: r.bindings, request: x.step.request, places: &r.places, loose: r.loose, topics: r.gen.topics}
 	name := kmsg.NameForKey(x.step.key)
 	if x.step.oneWay {
 		name += " without an answer, then ApiVersions"

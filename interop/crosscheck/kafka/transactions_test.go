@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -264,6 +265,10 @@ func (s *transactional) describe(t *testing.T) string {
 	}); err != nil {
 		t.Fatal(err)
 	}
+	// Apache's broker lists topics and partitions in the order of a hash set.
+	slices.SortFunc(state.Topics, func(a, b kmsg.DescribeTransactionsResponseTransactionStateTopic) int {
+		return strings.Compare(a.Topic, b.Topic)
+	})
 	for _, topic := range state.Topics {
 		slices.Sort(topic.Partitions)
 	}
