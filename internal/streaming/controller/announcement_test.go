@@ -85,3 +85,26 @@ func TestNewAddressLosesNoAnnouncement(t *testing.T) {
 		t.Errorf("the broker's address is %v", endpoint)
 	}
 }
+
+// Until a broker knows of a deletion, transactions wait for the topic, and groups keep their offsets.
+func TestDeletionOfATopicWithoutStatesIsAnnounced(t *testing.T) {
+	w := newWorld(t)
+	w.register(1)
+	w.addTopic("t", ids(7))
+	w.electedCore(1)
+	w.create(registry.DeleteTopicPath("t"), nil)
+	w.step(deletionsAsked{})
+	w.register(2)
+	w.step(brokersChanged{})
+	for _, id := range ids(1, 2) {
+		cache := metadata.New()
+		for _, send := range w.sends {
+			if request, ok := send.Request.(*kmsg.UpdateMetadataRequest); ok && send.To == id {
+				cache.ApplyUpdateMetadata(request)
+			}
+		}
+		if !cache.Image().Deleted(cluster.TopicPartition{Topic: "t"}) {
+			t.Errorf("broker %d does not know of the deletion", id)
+		}
+	}
+}

@@ -245,24 +245,28 @@ func (o *outbox) allMetadataStates() []kmsg.UpdateMetadataRequestTopicState {
 	return o.metadataStates(parts)
 }
 
+// isUnsettled reports whether nothing can be announced of a partition. A deletion needs no state: the previous controller
+// may have removed it already.
+func isUnsettled(p *partition) bool { return !p.known && p.topic.deletion == nil }
+
 // unsettledTopics returns the topics that exist, but of which the state of a partition is unknown.
 func (o *outbox) unsettledTopics() []string {
 	unsettled := slices.Sorted(maps.Keys(o.unreadable))
 	for _, name := range o.topicNames() {
-		if slices.ContainsFunc(o.topics[name].partitions, func(p *partition) bool { return !p.known }) {
+		if slices.ContainsFunc(o.topics[name].partitions, isUnsettled) {
 			unsettled = append(unsettled, name)
 		}
 	}
 	return unsettled
 }
 
-// metadataStates describes partitions, which must be sorted. Partitions without a state znode are
+// metadataStates describes partitions, which must be sorted. Unsettled partitions are
 // left out. Those that are being deleted have the leader -2.
 func (o *outbox) metadataStates(parts []*partition) []kmsg.UpdateMetadataRequestTopicState {
 	states := []kmsg.UpdateMetadataRequestTopicState{}
 	var current *kmsg.UpdateMetadataRequestTopicState
 	for i, p := range parts {
-		if !p.known {
+		if isUnsettled(p) {
 			continue
 		}
 		if current == nil || current.Topic != p.tp.Topic {

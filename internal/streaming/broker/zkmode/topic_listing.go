@@ -2,10 +2,12 @@ package zkmode
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
 )
 
@@ -42,7 +44,7 @@ func (s *TopicListing) compare() {
 	ctx, cancel := s.Runner.WithTimeout(s.Running, readTimeout)
 	defer cancel()
 	since := s.Metadata.Image()
-	partitions, err := s.count(ctx)
+	partitions, err := s.count(ctx, since)
 	if err != nil {
 		if ctx.Err() == nil {
 			s.Logger.Warn("cannot read which topics exist; trying again", "error", err)
@@ -55,7 +57,12 @@ func (s *TopicListing) compare() {
 }
 
 // count returns the number of partitions of every topic, -1 for a topic whose znode is unreadable.
-func (s *TopicListing) count(ctx context.Context) (map[string]int, error) {
+// It leaves out a topic that is being deleted and that the image lacks, because no announcement of it may follow.
+func (s *TopicListing) count(ctx context.Context, image *metadata.Image) (map[string]int, error) {
+	marked, err := s.Registry.TopicsMarkedDeleted(ctx) // first, because a mark outlasts its topic
+	if err != nil && !errors.Is(err, registry.ErrNoNode) {
+		return nil, err
+	}
 	names, err := s.Registry.Topics(ctx, false)
 	if err != nil {
 		return nil, err
@@ -66,6 +73,11 @@ func (s *TopicListing) count(ctx context.Context) (map[string]int, error) {
 		partitions[name] = -1
 		if assignment, readable := assignments[name]; readable {
 			partitions[name] = len(assignment.Partitions)
+		}
+	}
+	for _, name := range marked {
+		if s.Config.DeleteTopics && image.Topic(name) == nil {
+			delete(partitions, name)
 		}
 	}
 	return partitions, err
