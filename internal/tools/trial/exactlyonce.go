@@ -87,7 +87,7 @@ func (e *ExactlyOnce) copy(ctx context.Context) error {
 // and each fault happens while one of them is being copied.
 func (e *ExactlyOnce) Check(ctx context.Context, faults ...func()) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(e.Bootstrap...), kgo.DefaultProduceTopic(e.In), kgo.ProducerBatchMaxBytes(batchBytes),
-		kgo.ConsumeTopics(e.Out), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+		kgo.ConsumeTopics(e.Out), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.AlwaysRetryEOF())
 	if err != nil {
 		return err
 	}

@@ -111,6 +111,7 @@ func (l *Load) connect() error {
 		kgo.RetryBackoffFn(func(int) time.Duration { return retryEvery }),
 		kgo.MetadataMinAge(retryEvery),
 		kgo.RequestRetries(math.MaxInt32),
+		kgo.AlwaysRetryEOF(), // a broker may end before its first answer on a connection
 		kgo.RetryTimeout(10 * time.Minute),
 		kgo.DialTimeout(time.Second),
 		kgo.RequestTimeoutOverhead(l.config.RequestTimeout),
