@@ -249,6 +249,7 @@ func (a *applier) restore(id wal.SnapshotID) error {
 	m := a.m
 	a.treeMu.Lock()
 	a.machine = machine
+	m.sessions.restored()
 	if a.subscriber != nil {
 		a.subscriber.Reset()
 	}

@@ -173,21 +173,33 @@ func (s *sessions) lead(term uint64, dead []znode.MemberID) {
 			return // resigned since then
 		}
 		now := s.now()
-		clock := session.New(session.Config{
-			Bucket:    min(s.m.config.TickTime, expiryBucketMax),
-			Lateness:  200 * time.Millisecond,
-			LongPause: pauseMin,
-			Retry:     time.Second,
-		}, now)
-		s.m.applier.machine.Sessions(func(info znode.SessionInfo) bool {
-			clock.Put(clockSession(info.ID, info.Generation, info.TimeoutMs, info.GraceMs, info.Owner, info.ConnectionLost), now)
-			return true
-		})
+		clock := s.newClock(now)
 		for _, member := range dead {
 			s.disconnected(term, clock.HeldBy(member, now))
 		}
 		s.mu.clock, s.mu.term = clock, term
 	})
+}
+
+// newClock returns a clock with the sessions of the tree, whose lock the caller holds.
+func (s *sessions) newClock(now time.Duration) *session.Clock {
+	clock := session.New(session.Config{
+		Bucket:    min(s.m.config.TickTime, expiryBucketMax),
+		Lateness:  200 * time.Millisecond,
+		LongPause: pauseMin,
+		Retry:     time.Second,
+	}, now)
+	s.m.applier.machine.Sessions(func(info znode.SessionInfo) bool {
+		clock.Put(clockSession(info.ID, info.Generation, info.TimeoutMs, info.GraceMs, info.Owner, info.ConnectionLost), now)
+		return true
+	})
+	return clock
+}
+
+// restored is called under the tree's write lock, when a snapshot has replaced the tree. A member can be elected while it
+// still loads one.
+func (s *sessions) restored() {
+	s.onClock(func(_ *session.Clock, now time.Duration) { s.mu.clock = s.newClock(now) })
 }
 
 func (s *sessions) resign() {

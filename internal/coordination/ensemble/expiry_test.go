@@ -173,3 +173,23 @@ func TestEmptyContainerIsReaped(t *testing.T) {
 	}
 	m.until(t, "the container is removed", func() bool { return m.reaped == 1 })
 }
+
+// A large snapshot takes longer to load than an election.
+func TestSessionsExpireThatALeaderLoadsAfterItsElection(t *testing.T) {
+	c := newSteppedCluster(t)
+	c.imports = map[znode.MemberID]func() (*znode.Machine, error){1: func() (*znode.Machine, error) {
+		return znode.Import(&znode.Imported{ACL: jute.OpenACL}, []znode.SessionInfo{{ID: 1, TimeoutMs: 2000, Password: testPassword}}, 9)
+	}}
+	c.kill(1)
+	m := c.start(t, 1)
+	c.stalls = 1
+	if !c.run(t, func() bool { return m.sessions.mu.clock != nil }) {
+		t.Fatal("the member is not elected")
+	}
+	c.stalls = 0
+	for _, count := range []int{1, 0} {
+		if !c.run(t, func() bool { return m.applier.machine.SessionCount() == count }) {
+			t.Fatalf("the leader never has %d sessions", count)
+		}
+	}
+}
