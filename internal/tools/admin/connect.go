@@ -117,7 +117,7 @@ func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error
 			return nil, fmt.Errorf("the broker at %s refuses the login: %w", c.Servers, err)
 		}
 		if closed := new(kgo.ErrFirstReadEOF); errors.As(err, &closed) {
-			err = fmt.Errorf("%w Or is it another server's port, such as ZooKeeper's?", err) //nolint:staticcheck // kgo's text ends with a question
+			err = fmt.Errorf("%w Or is it another server's port, such as ZooKeeper's?", err) // kgo's text ends with a question
 		}
 		if c.unnamed {
 			err = fmt.Errorf("%w; name another cluster with --cluster or UNDERSTUDY_CLUSTER", err)
