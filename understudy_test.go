@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -235,5 +236,32 @@ func TestTierNeedsOnlyADirectory(t *testing.T) {
 	must.NoError(t, err)
 	if err := store.Check(t.Context()); err != nil || config.Tiering.MetadataReplicas != 1 {
 		t.Errorf("%+v, %v", config.Tiering, err)
+	}
+}
+
+// refusals is a log of franz-go that fails the test at an error code.
+type refusals struct {
+	t    *testing.T
+	code *kerr.Error
+}
+
+func (r refusals) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), r.code.Message) {
+		r.t.Errorf("%s", line)
+	}
+	return len(line), nil
+}
+
+// After each refusal, franz-go pauses for 5 s by default.
+func TestNoLeaderRefusesTheFirstTransaction(t *testing.T) {
+	t.Parallel()
+	cluster := start(t, Config{Data: t.TempDir(), Brokers: 3, Properties: map[string]string{"num.partitions": "3"}})
+	writer := producer(t, cluster, kgo.TransactionalID("first"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.WithLogger(kgo.BasicLogger(refusals{t, kerr.NotEnoughReplicas}, kgo.LogLevelDebug, nil)))
+	// This creates __transaction_state before the other topic, so each leader has heard of it.
+	_, _, err := writer.ProducerID(t.Context())
+	must.NoError(t, errors.Join(err, writer.BeginTransaction()))
+	for partition := range int32(3) {
+		must.NoError(t, writer.ProduceSync(t.Context(), &kgo.Record{Partition: partition}).FirstErr())
 	}
 }

@@ -172,7 +172,7 @@ func (b *Broker) startTransactions() {
 	b.markers = txn.NewMarkerWriter(b.txnLeaders, b.outside.NewRunner(), b.logger)
 	b.transactions = txn.New(b.transactionConfig())
 	b.replicas.OnRoleChange(txn.Topic, b.standby.WhileActive(b.transactions.OnRoleChange))
-	b.verifier = &leaders.Verifier{Broker: self, Transactions: b.transactions}
+	b.verifier = &leaders.Verifier{Broker: self, Transactions: b.transactions, AwaitSize: b.sizes.Await}
 }
 
 func (b *Broker) newOrphans() *leaders.Orphans {

@@ -23,6 +23,7 @@ type Verifier struct {
 	*Broker
 	Enabled      atomic.Bool // transaction.partition.verification.enable
 	Transactions *txn.Coordinator
+	AwaitSize    func() // waits briefly for the number of partitions of txn.Topic
 }
 
 // A coordinator adds partitions one request at a time, and a producer writes to all its leaders together. Some clients
@@ -36,6 +37,9 @@ const (
 // Verify asks the coordinator whether a producer has an open transaction with these partitions,
 // which this broker leads (KIP-890). With add, the coordinator adds them to the transaction.
 func (v *Verifier) Verify(id string, p lifecycle.Producer, partitions []cluster.TopicPartition, add bool) []*kerr.Error {
+	if v.Transactions.PartitionOf(id) < 0 { // the topic is newer than this broker's start
+		v.AwaitSize()
+	}
 	if !add {
 		return v.verifyOnce(id, p, partitions, false)
 	}
