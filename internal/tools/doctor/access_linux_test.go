@@ -19,7 +19,7 @@ import (
 	"understudy/internal/tools/doctor"
 )
 
-// dropRoot lets this goroutine read files as nobody, because root may read everything. It has no effect for other users.
+// dropRoot sets the fsuid of this thread to 65534, so that file permissions also apply to a test that runs as root.
 func dropRoot() (undo func()) {
 	runtime.LockOSThread()
 	_ = syscall.Setfsuid(65534)
