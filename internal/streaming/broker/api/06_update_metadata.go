@@ -36,6 +36,7 @@ func (h *controlHandlers) handleUpdateMetadata(request *wire.Request) {
 		h.senders.Learn()
 		_ = h.mixed.Check() // so that the next client finds the kind of the new broker known
 	}
+	h.sizes.Refresh()
 	h.groups.TopicsChanged(change.Image, change.Removed)
 	if !metadata.Marked(body) {
 		h.listTopics()

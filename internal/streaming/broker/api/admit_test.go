@@ -118,5 +118,6 @@ func bare(t *testing.T) *Handlers {
 
 type knownSizes struct{}
 
+func (knownSizes) Refresh()    {}
 func (knownSizes) Known() bool { return true }
 func (knownSizes) Await()      {}

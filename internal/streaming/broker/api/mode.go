@@ -100,6 +100,7 @@ type MixedCluster interface {
 
 // TopicSizes are the numbers of partitions of the coordinators' topics.
 type TopicSizes interface {
+	Refresh()
 	Known() bool
 	Await()
 }

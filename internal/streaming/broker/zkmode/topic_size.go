@@ -155,6 +155,14 @@ func NewTopicSizes(b *Broker) TopicSizes {
 // Of returns the function that has the number of partitions of a topic; see topicSize.partitions.
 func (sizes TopicSizes) Of(topic string) func() int32 { return sizes[topic].partitions }
 
+// Refresh begins to read the sizes of topics that were just announced. When a client first needs
+// them, the ensemble may be down.
+func (sizes TopicSizes) Refresh() {
+	for _, topic := range coordinatorTopics {
+		sizes[topic].partitions()
+	}
+}
+
 // sizesMaxWait bounds how long a request waits for a coordinator's topic that was just announced.
 const sizesMaxWait = time.Second
 
