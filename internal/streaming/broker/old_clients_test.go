@@ -91,6 +91,32 @@ func TestOldClients(t *testing.T) {
 	}
 }
 
+// Until Fetch 2 the room is a hard limit, so a batch beyond it causes no error.
+func TestOldFetchOfZstdBatch(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, nil)
+	c.createTopic("zstd", 1, 1, nil)
+	client := c.client(kgo.ProducerBatchCompression(kgo.ZstdCompression()))
+	must.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "zstd", Value: make([]byte, 1000)}).FirstErr())
+	for _, test := range []struct {
+		version int16
+		room    int32
+		want    error
+	}{
+		{0, 0, nil}, {2, 10, nil}, {2, 1000, kerr.UnsupportedCompressionType}, {3, 10, kerr.UnsupportedCompressionType},
+	} {
+		request := kmsg.NewPtrFetchRequest()
+		request.Version = test.version
+		request.Topics = []kmsg.FetchRequestTopic{{Topic: "zstd", Partitions: []kmsg.FetchRequestTopicPartition{{PartitionMaxBytes: test.room}}}}
+		response, err := client.Broker(1).Request(t.Context(), pinned{request})
+		must.NoError(t, err)
+		got := response.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+		if err := kerr.ErrorForCode(got.ErrorCode); !errors.Is(err, test.want) || len(got.RecordBatches) > 0 {
+			t.Errorf("Fetch %d with room for %d bytes: %d bytes and %v, want %v", test.version, test.room, len(got.RecordBatches), err, test.want)
+		}
+	}
+}
+
 // oldMessages lists the offsets in a message set, and "part" if it ends with a part of a message.
 func oldMessages(set []byte) string {
 	var found []string

@@ -168,9 +168,12 @@ func (f *fetch) adapt(p *fetched, mayWait bool) error {
 			magic = 1
 		}
 		reader := commitlog.Reader{Log: log, MayWait: mayWait, Ticket: new(commitlog.Ticket)}
-		if err := p.downgrade(f.h.replicas.BothTiers(reader), magic); errors.Is(err, commitlog.ErrWouldWait) {
+		unasked := f.version <= 2 && p.records.Size() > int(p.partition.Part.MaxBytes) // Apache's broker does not read this batch
+		switch err := p.downgrade(f.h.replicas.BothTiers(reader), magic); {
+		case errors.Is(err, commitlog.ErrWouldWait):
 			return err
-		} else if err != nil {
+		case unasked && errors.Is(err, kerr.UnsupportedCompressionType):
+		case err != nil:
 			p.refuse(err)
 		}
 	}
