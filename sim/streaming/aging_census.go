@@ -1,6 +1,7 @@
 package streaming
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"path"
@@ -12,6 +13,7 @@ import (
 	"understudy/internal/coordination/znode"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/registry"
 	"understudy/sim/engine"
 )
 
@@ -57,10 +59,11 @@ func (l *lifetime) exemptions() []exemption {
 		// A broker gets some of its connections only with use, and a log some of its small files.
 		{`^connections$`, inEntries, 24},
 		{`^file /logs/t-N$`, inEntries, 10},
-		// The last log that was created, and the last takeover with its topics.
+		// The last log that was created, and the last takeover with its topics and torn transactions.
 		{`\.Creating\.Topic$`, inNames, 1},
-		{`/standby(-opened\.json)?$`, inBytes, 500},
+		{`/standby(-opened\.json)?$`, inBytes, 500 + l.tornBytes()},
 		{`^znode /understudy/standby/topics$`, inNames, 2},
+		{`\.state\.State\.Loss\.Torn\.ID$`, inNames, 1},
 		// The next append removes the last refused ones.
 		{`\.refused\.first\.tp\.Topic$`, inNames, 1},
 		// Followers abandon their sessions in each skip, and those stay for a day.
@@ -79,6 +82,19 @@ func (l *lifetime) exemptions() []exemption {
 		{`^feed\.(shard\.(copies|dropped)|interest\.asked)$`, inEntries, weeks + 2},
 		{`\.feed\.shards\.copies\.deleted\.`, inNames, 1},
 	}
+}
+
+// tornBytes is the size of the longest list of torn transactions that a cluster reports to its operator.
+func (l *lifetime) tornBytes() (size int) {
+	for _, w := range l.clusters {
+		var state struct {
+			Loss struct{ Torn json.RawMessage }
+		}
+		if data, _ := w.check.nodeAt(registry.PathStandby); json.Unmarshal(data, &state) == nil {
+			size = max(size, len(state.Loss.Torn))
+		}
+	}
+	return size
 }
 
 var number = regexp.MustCompile(`[0-9]+`)
