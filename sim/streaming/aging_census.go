@@ -90,7 +90,7 @@ func (l *lifetime) tornBytes() (size int) {
 		var state struct {
 			Loss struct{ Torn json.RawMessage }
 		}
-		if data, _ := w.check.nodeAt(registry.PathStandby); json.Unmarshal(data, &state) == nil {
+		if data, _, _ := w.ensemble.machine.GetData(registry.PathStandby); json.Unmarshal(data, &state) == nil {
 			size = max(size, len(state.Loss.Torn))
 		}
 	}
