@@ -144,7 +144,8 @@ func (s *sites) afterStep(b *broker) {
 	for _, log := range b.logs.All() {
 		if b.w == s.standby {
 			s.lookAtCopy(b, log)
-		} else if !log.TopicID().IsZero() {
+		} else if d, _ := b.rep.Describe(log.TopicPartition()); d.IsLeader && !log.TopicID().IsZero() {
+			// Only a leader commits. As in Kafka, another replica can start with the high watermark from before a truncation.
 			s.lookAtOriginal(log)
 		}
 	}
