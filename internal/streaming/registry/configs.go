@@ -16,9 +16,12 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// TopicConfig returns a topic's configuration, an empty map if it has none.
+// TopicConfig returns a topic's configuration, an empty map if it has none. A broker can learn of a new topic from the
+// controller before its member of the ensemble has it. No notification would correct a stale read of that configuration.
 func (r *Registry) TopicConfig(ctx context.Context, topic string) (map[string]string, error) {
-	return r.EntityConfig(ctx, configTypeTopics, topic)
+	path := TopicConfigPath(topic)
+	read := r.latest(ctx, path)
+	return configOf(path, &OpResult{Data: read.Data, Err: read.Err})
 }
 
 // BrokerConfig returns a broker's dynamic configuration, or the cluster-wide default for NoBroker.

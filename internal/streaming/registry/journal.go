@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 )
@@ -109,8 +108,8 @@ func (r *Registry) States(ctx context.Context, partitions []cluster.TopicPartiti
 
 // PresentStates is States with a result that is no older than the call.
 func (r *Registry) PresentStates(ctx context.Context, partitions []cluster.TopicPartition) ([]journal.State, error) {
-	if err := r.do(ctx, zkclient.Sync(PathTopics)).Err; err != nil {
-		return nil, fmt.Errorf("sync %s: %w", PathTopics, err)
+	if err := r.Sync(ctx, PathTopics); err != nil {
+		return nil, err
 	}
 	return r.States(ctx, partitions)
 }

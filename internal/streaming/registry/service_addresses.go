@@ -124,8 +124,8 @@ func (r *Registry) AddressClients(ctx context.Context, a journal.ServiceAddress)
 
 // PresentHealth returns a view that is no older than the call.
 func (r *Registry) PresentHealth(ctx context.Context) (*health.View, error) {
-	if err := r.do(ctx, zkclient.Sync(PathBrokerIDs)).Err; err != nil {
-		return nil, fmt.Errorf("sync %s: %w", PathBrokerIDs, err)
+	if err := r.Sync(ctx, PathBrokerIDs); err != nil {
+		return nil, err
 	}
 	reports, err := r.Silences(ctx, false)
 	if err != nil {

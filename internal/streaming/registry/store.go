@@ -242,6 +242,14 @@ func (r *Registry) doAll(ctx context.Context, ops []zkclient.Op) []zkclient.Resu
 	return results
 }
 
+// Sync returns when later reads see all writes that had succeeded before the call.
+func (r *Registry) Sync(ctx context.Context, path string) error {
+	if err := r.do(ctx, zkclient.Sync(path)).Err; err != nil {
+		return fmt.Errorf("sync %s: %w", path, err)
+	}
+	return nil
+}
+
 func (r *Registry) do(ctx context.Context, op zkclient.Op) zkclient.Result {
 	if err := r.checkSize(&op); err != nil {
 		return zkclient.Result{Err: err}
