@@ -190,6 +190,9 @@ func (c *checker) afterStep(b *broker) {
 		if log.Failed() != nil { // it can no longer be read
 			if c.w.config.tier.Enabled {
 				p.takeUnseen(p.mirror(b.id), log)
+				if !p.deleting {
+					c.lookAtStarts(p, b, log) // retention may have moved them in the step of the failure
+				}
 			}
 			c.lookAtRole(p, b)
 			continue
