@@ -50,7 +50,7 @@ var (
 	Draining       = rule("handover", "`acks=1` | a [planned handover]")
 	Restoring      = rule("restoring", onceAndInOrder)
 	StaleCopy      = rule("stale_copy", "every copied record is the source's")
-	Closed         = rule("standby", "never are both sides writable")
+	Closed         = rule("standby", "the clusters are never both writable")
 	FollowersFull  = rule("followers_full", asApache)
 	TooFewReplicas = rule("too_few_replicas", survivesDisks)
 
