@@ -9,11 +9,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 )
 
 // A filter drops all packets for the other end, as a firewall does that has forgotten the connection.
 func TestADeadConnectionEnds(t *testing.T) {
+	longtest.Require(t) // Linux lets only root filter a TCP socket
 	for name, sent := range map[string]string{"idle": "", "with a request": "request"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
