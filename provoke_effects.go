@@ -281,7 +281,7 @@ func (c *Cluster) startEnsemble(ctx context.Context) (bool, error) {
 	if !c.outage.Load() {
 		return false, nil
 	}
-	return true, c.startMember(ctx, c.ZooKeeper())
+	return true, c.startMember(ctx, withPortOf(c.config.ZooKeeper, c.ZooKeeper()))
 }
 
 // needEnsemble returns an error for what would wait in vain during an outage of the ensemble.

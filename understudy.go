@@ -20,6 +20,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,10 +39,11 @@ import (
 // Config describes a cluster. Only Data is required. By default, the cluster has one broker and
 // uses free loopback ports.
 type Config struct {
-	// Kafka is the address of the first broker, "127.0.0.1:0" if empty. The other brokers use the
-	// next ports, or free ones if the port is 0.
+	// Kafka is the address of the first broker, "localhost:0" if empty. The other brokers use the
+	// next ports, or free ones if the port is 0. With the host "localhost", a server listens on both
+	// 127.0.0.1 and ::1, and names the first as its address.
 	Kafka string
-	// ZooKeeper is the client address of the ZooKeeper server, "127.0.0.1:0" if empty.
+	// ZooKeeper is the client address of the ZooKeeper server, "localhost:0" if empty.
 	ZooKeeper string
 	// Data is the directory for all data. Start creates it if it is missing. A cluster that starts
 	// with the directory of an earlier one has its data. Start returns an error if another
@@ -97,10 +99,10 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 		return nil, errors.New("understudy: no data directory is given")
 	}
 	if config.Kafka == "" {
-		config.Kafka = "127.0.0.1:0"
+		config.Kafka = port.Local(0)
 	}
 	if config.ZooKeeper == "" {
-		config.ZooKeeper = "127.0.0.1:0"
+		config.ZooKeeper = port.Local(0)
 	}
 	if config.Brokers < 0 {
 		return nil, fmt.Errorf("understudy: %d brokers requested: give 1 or more", config.Brokers)
@@ -302,6 +304,9 @@ func (c *Cluster) brokerSettings(id int, addr string) (*config.Broker, []config.
 		"transaction.state.log.min.isr":            fmt.Sprint(min(2, c.config.Brokers)),
 		"group.initial.rebalance.delay.ms":         "0",
 	}
+	if number, local := strings.CutPrefix(addr, port.Localhost+":"); local && c.config.Properties["listeners"] == "" {
+		values["advertised.listeners"] = "PLAINTEXT://127.0.0.1:" + number // it needs no lookup, and every machine has it
+	}
 	key, dir := config.LogInto(datadir.LogDir(c.config.Data, id))
 	values[key] = dir
 	if c.config.Tier != "" {
@@ -392,7 +397,7 @@ func (c *Cluster) StartBroker(ctx context.Context, id int) error {
 	if err := c.needEnsemble(); err != nil {
 		return fmt.Errorf("understudy: %w", err)
 	}
-	config, err := c.brokerConfig(id, addressesOf(c.brokers[id-1])[0])
+	config, err := c.brokerConfig(id, withPortOf(c.config.Kafka, addressesOf(c.brokers[id-1])[0]))
 	if err != nil {
 		return err
 	}
@@ -404,6 +409,13 @@ func (c *Cluster) StartBroker(ctx context.Context, id int) error {
 	delete(c.killed, id)
 	c.watchBroker(again)
 	return nil
+}
+
+// withPortOf returns the address for a server's restart: the configured host, and the port that the server had.
+func withPortOf(configured, actual string) string {
+	host, _, _ := net.SplitHostPort(configured) // the server has started with both
+	_, number, _ := net.SplitHostPort(actual)
+	return net.JoinHostPort(host, number)
 }
 
 // Kafka returns the addresses of all brokers, including killed ones.

@@ -98,7 +98,7 @@ func demo(ctx context.Context, options demoOptions) error {
 	} else {
 		defer os.RemoveAll(dir)
 	}
-	stage.Cluster, err = trial.NewCluster(fleet.Options{Binary: binary, Dir: dir, LogLevel: "debug", ManualTimes: true})
+	stage.Cluster, err = trial.NewCluster(fleet.Options{Binary: binary, Dir: dir, LogLevel: "debug", ManualTimes: true, Localhost: true})
 	if err != nil {
 		return err
 	}

@@ -14,14 +14,14 @@ import (
 )
 
 // pageAddress is where start and demo show the cluster's page, if the port is free.
-const pageAddress = "127.0.0.1:9091"
+const pageAddress = "localhost:9091"
 
 // openPage serves the page of a cluster, and further routes, to this machine: on pageAddress, or on a
 // free port. Without an ensemble, there is no page.
 func openPage(ensemble string, routes map[string]http.Handler, logger *slog.Logger) (*web.Server, error) {
 	address := pageAddress
 	if port.Check("the page", address) != nil {
-		address = "127.0.0.1:0"
+		address = port.Local(0)
 	}
 	return console.Start(console.Config{Address: address, Ensemble: zkclient.Config{Servers: ensemble}, Routes: routes, Profiles: profiles(), Logger: logger})
 }

@@ -48,8 +48,8 @@ func startCommand() *cobra.Command {
 		},
 	}
 	log.register(cmd)
-	cmd.Flags().StringVar(&options.Kafka, "kafka", "127.0.0.1:9092", "address of the first broker; brokers 2..N take the next ports; port 0 takes free ones")
-	cmd.Flags().StringVar(&options.ZooKeeper, "zookeeper", "127.0.0.1:2181", "address of the coordinator; port 0 takes a free one")
+	cmd.Flags().StringVar(&options.Kafka, "kafka", "localhost:9092", "address of the first broker (localhost is 127.0.0.1 and ::1); brokers 2..N take the next ports; port 0 takes free ones")
+	cmd.Flags().StringVar(&options.ZooKeeper, "zookeeper", "localhost:2181", "address of the coordinator; port 0 takes a free one")
 	cmd.Flags().StringVar(&options.Data, "data", defaultData, "data directory")
 	cmd.Flags().StringVar(&options.Tier, "tier", "", "directory for the old segments of topics with remote.storage.enable=true")
 	cmd.Flags().IntVar(&options.Brokers, "brokers", 1, "number of brokers; without the flag, a used data directory keeps its own")

@@ -37,7 +37,7 @@ func keepLocal(plan *container.Plan, environment map[string]string) {
 		listeners := strings.Split(cmp.Or(plan.Broker["listeners"], "PLAINTEXT://:9092"), ",")
 		for i, listener := range listeners {
 			name, address, _ := strings.Cut(listener, "://")
-			listeners[i] = name + "://127.0.0.1" + address[max(strings.LastIndexByte(address, ':'), 0):]
+			listeners[i] = name + "://localhost" + address[max(strings.LastIndexByte(address, ':'), 0):]
 		}
 		plan.Broker["listeners"] = strings.Join(listeners, ",")
 		plan.Warnings = append(plan.Warnings, onlyLocal("listeners", plan.Broker["listeners"]))
@@ -52,13 +52,13 @@ func keepLocal(plan *container.Plan, environment map[string]string) {
 		return // the others have to reach this one
 	}
 	if port := plan.Member["clientPort"]; port != "" && plan.Member["clientPortAddress"] == "" {
-		plan.Member["clientPortAddress"] = "127.0.0.1"
+		plan.Member["clientPortAddress"] = "localhost"
 		plan.Warnings = append(plan.Warnings, onlyLocal("clientPort", port))
 	}
 	for key, value := range plan.Member {
 		member, port, found := strings.Cut(value, ";")
 		if strings.HasPrefix(key, "server.") && found && !strings.Contains(port, ":") {
-			plan.Member[key] = member + ";127.0.0.1:" + port
+			plan.Member[key] = member + ";localhost:" + port
 			plan.Warnings = append(plan.Warnings, onlyLocal(key, plan.Member[key]))
 		}
 	}

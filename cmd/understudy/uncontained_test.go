@@ -16,12 +16,12 @@ func TestWithoutContainer(t *testing.T) {
 	for name, test := range map[string]struct {
 		role, environment, want string // the keys that decide who can connect
 	}{
-		"nothing is set":            {"", "", "listeners=PLAINTEXT://127.0.0.1:9092"},
-		"clients on this machine":   {"", "KAFKA_ADVERTISED_LISTENERS=A://localhost:1,B://127.0.0.1:2", "listeners=A://127.0.0.1:1,B://127.0.0.1:2"},
+		"nothing is set":            {"", "", "listeners=PLAINTEXT://localhost:9092"},
+		"clients on this machine":   {"", "KAFKA_ADVERTISED_LISTENERS=A://localhost:1,B://127.0.0.1:2", "listeners=A://localhost:1,B://localhost:2"},
 		"clients on other machines": {"", "KAFKA_ADVERTISED_LISTENERS=A://example.org:1", "listeners=A://0.0.0.0:1"},
 		"an address is set":         {"", "KAFKA_LISTENERS=A://:9092", "listeners=A://:9092"},
-		"a coordinator":             {container.ZooKeeper, "", "server.1=localhost:2888:3888;127.0.0.1:2181"},
-		"Confluent's variables":     {container.ZooKeeper, "ZOOKEEPER_CLIENT_PORT=2181", "clientPort=2181 clientPortAddress=127.0.0.1"},
+		"a coordinator":             {container.ZooKeeper, "", "server.1=localhost:2888:3888;localhost:2181"},
+		"Confluent's variables":     {container.ZooKeeper, "ZOOKEEPER_CLIENT_PORT=2181", "clientPort=2181 clientPortAddress=localhost"},
 		"an ensemble": {container.ZooKeeper, "ZOO_SERVERS=server.1=a:2888:3888;2181 server.2=b:2888:3888;2181",
 			"server.1=a:2888:3888;2181 server.2=b:2888:3888;2181"},
 	} {

@@ -9,24 +9,31 @@ import (
 	"io/fs"
 	"net"
 	"strconv"
+	"strings"
 	"syscall"
 )
 
 // Max is the highest port.
 const Max = 65535
 
-// Listen listens on an address, host:port. Port 0 chooses a free port. setting is the key or flag
-// that the address comes from; errors name it.
+// Listen listens on an address, host:port. Port 0 chooses a free port, and the host Localhost
+// both loopback addresses. setting is the key or flag that the address comes from; errors name it.
 func Listen(setting, address string) (net.Listener, error) {
 	return ListenWith(net.ListenConfig{}, setting, address)
 }
 
 // ListenWith is Listen with options for the socket.
 func ListenWith(config net.ListenConfig, setting, address string) (net.Listener, error) {
-	if _, _, err := Split(setting, address); err != nil {
+	host, number, err := Split(setting, address)
+	if err != nil {
 		return nil, err
 	}
-	listener, err := config.Listen(context.Background(), "tcp", address)
+	var listener net.Listener
+	if strings.EqualFold(host, Localhost) {
+		listener, err = listenLocal(config, number)
+	} else {
+		listener, err = config.Listen(context.Background(), "tcp", address)
+	}
 	if err != nil {
 		return nil, explain(setting, address, err)
 	}

@@ -41,7 +41,7 @@ func claim(number int) bool {
 	if err != nil {
 		return false
 	}
-	if Check("", Loopback(number)) != nil {
+	if Check("", Local(number)) != nil {
 		_ = socket.Close()
 		return false
 	}

@@ -19,7 +19,7 @@ var zooKeys = index(sorted(zooTLSKeys("ssl.", "clients"), zooTLSKeys("ssl.quorum
 	{"admin.portUnification", Bool, "false", nil, readOnly, supported, "Whether the admin server takes clients with TLS, too."},
 	{"admin.rateLimiterIntervalInMS", Int, "300000", nil, readOnly, noEffect, "limits how often backups are made; two can run at a time"},
 	{"admin.restore.enabled", Bool, "true", nil, readOnly, noEffect, "allows restoring over the admin server; use understudy coordinator restore"},
-	{"admin.serverAddress", String, "127.0.0.1", nil, readOnly, supported, "The address of the admin server. (ZooKeeper: 0.0.0.0.)"},
+	{"admin.serverAddress", String, "localhost", nil, readOnly, supported, "The address of the admin server. (ZooKeeper: 0.0.0.0.)"},
 	{"admin.serverPort", Int, "8080", nil, readOnly, supported, "The port of the admin server. If it is taken, the coordinator runs without."},
 	{"admin.snapshot.enabled", Bool, "true", nil, readOnly, supported, "Whether the admin server sends backups."},
 	{"allowSaslFailedClients", Bool, "false", nil, readOnly, supported, "Whether a client whose login by SASL fails can continue without one."},

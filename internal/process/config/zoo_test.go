@@ -307,8 +307,8 @@ func TestAdminAddress(t *testing.T) {
 	for lines, want := range map[string]string{
 		"": "",
 		"admin.enableServer=true understudy.http.address=:8080": "",
-		"admin.enableServer=true":                               "127.0.0.1:8080",
-		"zookeeper.admin.serverPort=9":                          "127.0.0.1:9",
+		"admin.enableServer=true":                               "localhost:8080",
+		"zookeeper.admin.serverPort=9":                          "localhost:9",
 		"admin.serverAddress=0.0.0.0":                           "0.0.0.0:8080",
 		"admin.serverPort=9 admin.enableServer=false":           "",
 		"admin.serverPort=9 admin.forceHttps=true":              "",

@@ -141,7 +141,7 @@ var plans = map[string]struct {
 	},
 }
 
-const alone = "4lw.commands.whitelist=* clientPort=2181 clientPortAddress=127.0.0.1 dataDir=/var/lib/kafka/data/__cluster_metadata-0 initLimit=20 maxClientCnxns=0 maxSessionTimeout=60000 " +
+const alone = "4lw.commands.whitelist=* clientPort=2181 clientPortAddress=localhost dataDir=/var/lib/kafka/data/__cluster_metadata-0 initLimit=20 maxClientCnxns=0 maxSessionTimeout=60000 " +
 	"syncLimit=10 tickTime=500"
 
 const bitnamiAlone = "4lw.commands.whitelist=srvr,mntr,ruok clientPort=2181 dataDir=/bitnami/zookeeper/data initLimit=10 maxSessionTimeout=40000 myid=1 syncLimit=5 tickTime=2000"

@@ -22,7 +22,7 @@ func guard(plan *Plan, values map[string]string, controllers []controller) error
 	name, protocol, host := controllerListener(values)
 	alone := broker != nil && member != nil && len(controllers) <= 1
 	if alone && (len(controllers) == 0 || isLocal(controllers[0].host) || isLocal(host) || protocol != "PLAINTEXT" || needsLogin(values)) {
-		member["clientPortAddress"] = "127.0.0.1"
+		member["clientPortAddress"] = "localhost"
 		return nil
 	}
 	switch protocol {

@@ -20,17 +20,17 @@ func TestGuard(t *testing.T) {
 		member      string // the keys that decide about it, or the error
 		warned      bool
 	}{
-		"nobody else can use it": {combined + "KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9093\nKAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093", "clientPort=2181 clientPortAddress=127.0.0.1", false},
+		"nobody else can use it": {combined + "KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9093\nKAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093", "clientPort=2181 clientPortAddress=localhost", false},
 		"others can use it":      {one + "KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093", "clientPort=2181", false},
 		"on one address":         {one + "KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://10.0.0.1:9093", "clientPort=2181 clientPortAddress=10.0.0.1", false},
-		"access lists":           {one + "KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093\nKAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer", "clientPort=2181 clientPortAddress=127.0.0.1", false},
-		"controllers log in":     {one + "KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093\nKAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT", "clientPort=2181 clientPortAddress=127.0.0.1", false},
+		"access lists":           {one + "KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093\nKAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer", "clientPort=2181 clientPortAddress=localhost", false},
+		"controllers log in":     {one + "KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093\nKAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT", "clientPort=2181 clientPortAddress=localhost", false},
 		"three, open":            {three, "clientPort=2181", false},
 		"as in KRaft's documentation": {one + keys + "KAFKA_LISTENERS=SASL_SSL://:9092,CONTROLLER://:9093\nKAFKA_LISTENER_SECURITY_PROTOCOL_MAP=SASL_SSL:SASL_SSL,CONTROLLER:SASL_SSL\n" +
 			"KAFKA_INTER_BROKER_LISTENER_NAME=SASL_SSL\nKAFKA_SASL_ENABLED_MECHANISMS=PLAIN\nKAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL=PLAIN\nKAFKA_SASL_MECHANISM_CONTROLLER_PROTOCOL=PLAIN\n" +
 			"KAFKA_LISTENER_NAME_SASL__SSL_PLAIN_SASL_JAAS_CONFIG=PlainLoginModule required username=\"a\" password=\"b\" user_a=\"b\";\n" +
 			"KAFKA_LISTENER_NAME_CONTROLLER_PLAIN_SASL_JAAS_CONFIG=PlainLoginModule required username=\"a\" password=\"b\" user_a=\"b\";\n" +
-			"KAFKA_AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nKAFKA_SUPER_USERS=User:a", "clientPort=2181 clientPortAddress=127.0.0.1", false},
+			"KAFKA_AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nKAFKA_SUPER_USERS=User:a", "clientPort=2181 clientPortAddress=localhost", false},
 		"three, ACLs for clients only": {three + "KAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer", "clientPort=2181", true},
 		"three with a login":           {three + "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:SASL_PLAINTEXT", "needs a login without TLS", false},
 		"three with TLS": {three + keys + "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL\nKAFKA_LISTENER_NAME_CONTROLLER_SSL_KEYSTORE_LOCATION=/own",
@@ -107,7 +107,7 @@ func TestBrokerDialsWhereItsMemberListens(t *testing.T) {
 		{"broker", "[fd00::1]", "fd00::1", "[fd00::1]:2181"},
 		{"broker", "", "", "localhost:2181"},
 		{"broker", "0.0.0.0", "0.0.0.0", "localhost:2181"},
-		{"localhost", "broker", "127.0.0.1", "localhost:2181"},
+		{"localhost", "broker", "localhost", "localhost:2181"},
 	} {
 		plan, err := Read("", variables("KAFKA_NODE_ID=1\nKAFKA_PROCESS_ROLES=broker,controller\nKAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER\n"+
 			"KAFKA_CONTROLLER_QUORUM_VOTERS=1@"+test.voter+":29093\nKAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://"+test.listener+":29093"), filesOf(nil))

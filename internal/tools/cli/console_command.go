@@ -19,7 +19,7 @@ import (
 )
 
 // consoleAddress is where the console is, unless the user names another address.
-const consoleAddress = "127.0.0.1:9091"
+const consoleAddress = "localhost:9091"
 
 func consoleCommand() *cobra.Command {
 	var t target
@@ -28,7 +28,7 @@ func consoleCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "console", Short: "Look at a cluster in the browser",
 		Long: `Serves pages about a cluster until you press Ctrl-C: what is wrong and what to do, topics, records, groups with their lag,
-elections, znodes and settings. On 127.0.0.1, they show what the user of --cluster may see. At an address that other machines can
+elections, znodes and settings. On localhost, they show what the user of --cluster may see. At an address that other machines can
 reach, everybody logs in as a user of the cluster, with TLS: the client properties need ssl.keystore.location.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -42,6 +42,8 @@ type Options struct {
 	// MemberHost and BrokerHost choose the address of each server, for servers in network
 	// namespaces; nil means 127.0.0.1. Ports are chosen to be free on 127.0.0.1.
 	MemberHost, BrokerHost func(id int) string
+	// Localhost lets clients connect at ::1, too. It is for servers on 127.0.0.1.
+	Localhost bool
 	// SecondListener names a second listener of each broker, on a free port; "" means none.
 	SecondListener string
 }
@@ -133,6 +135,9 @@ func (f *Fleet) configureEnsemble(ports []int) error {
 		settings["clientPort"] = fmt.Sprint(ports[3*i])
 		host := hostOf(f.options.MemberHost, id)
 		settings["clientPortAddress"] = host
+		if f.options.Localhost {
+			settings["clientPortAddress"] = port.Localhost
+		}
 		maps.Copy(settings, f.options.MemberProperties)
 		file := filepath.Join(dir, "zoo.cfg")
 		if err := writeProperties(file, settings); err != nil {
@@ -167,6 +172,9 @@ func (f *Fleet) configureBrokers(ports []int) error {
 			"transaction.state.log.min.isr":            fmt.Sprint(min(2, f.options.Brokers)),
 			"transaction.state.log.num.partitions":     "6",
 			"group.initial.rebalance.delay.ms":         "0",
+		}
+		if f.options.Localhost {
+			settings["listeners"] = strings.ReplaceAll(listeners, "127.0.0.1", port.Localhost)
 		}
 		key, data := config.LogInto(filepath.Join(dir, "data"))
 		settings[key] = escapePath(data)
