@@ -98,3 +98,34 @@ func TestSearchByTimeAfterCleaning(t *testing.T) {
 		t.Errorf("timestamp 11: %+v, %v, %v; want offset 20", found, ok, err)
 	}
 }
+
+// Checkpoints only spare work: the cleaner's gaps between segments are no torn writes without them.
+func TestACompactedLogNeedsNoCheckpoint(t *testing.T) {
+	mem := vfs.NewMem()
+	m := steppedCleaner(t, mem, newClock(1))
+	l := openLog(t, m, smallSegments())
+	for i := range 200 {
+		keyed(t, l, 1, fmt.Sprint("customer", i), "v")
+		keyed(t, l, 1, "busy", "v")
+		keyed(t, l, 1, "busy", "v")
+	}
+	m.Background()
+	m.Compact()
+	want := readValues(t, l, 0, l.EndOffset(), 1000)
+	must.NoError(t, m.Close(true))
+	for _, listed := range []bool{true, false} {
+		disk := mem.Clone()
+		if !listed { // as after Apache's broker
+			must.NoError(t, disk.Remove(l.location.filePath(segmentListName)))
+			must.NoError(t, disk.Remove(l.location.filePath(offsetGapsName)))
+		}
+		must.NoError(t, disk.MkdirAll("/new"))
+		must.NoError(t, disk.Rename(l.Path(), "/new/"+testPartition.String()))
+		config := testConfig(disk, testDir)
+		config.Dirs = append(config.Dirs, "/new")
+		moved := openLog(t, openManager(t, config), smallSegments())
+		if got := readValues(t, moved, 0, moved.EndOffset(), 1000); !slices.Equal(got, want) {
+			t.Errorf("with a list: %v; %d of %d records are left", listed, len(got), len(want))
+		}
+	}
+}

@@ -29,6 +29,7 @@ type loader struct {
 	knownEnds    knownEnds               // of its directory
 	found        []fs.DirEntry           // the folder before anything was changed
 	checkpointed []epochEntry            // as the epoch checkpoint was found
+	gapsBelow    cluster.Offset          // see gapsAllowedBelow
 	reindexed    []*segment              // these got new offset and time indexes, and no replay
 }
 
@@ -465,6 +466,9 @@ func (l *loader) findOther(entry fs.DirEntry, found map[cluster.Offset]*segment)
 // exist and that the last one ends with a whole batch. Otherwise it checks everything after the
 // recovery point. It returns the segments that remain, and the log's end.
 func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint cluster.Offset) (kept []*segment, end cluster.Offset, err error) {
+	if len(segments) > 0 {
+		l.gapsBelow = l.gapsAllowedBelow(segments, recoveryPoint)
+	}
 	for i, s := range segments {
 		last := i == len(segments)-1
 		damaged, err := s.lacksIndexes()
@@ -524,7 +528,7 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 		}
 		// A snapshot above the trusted batches may not have reached the disk correctly.
 		l.log.producers.distrustSnapshots(max(trusted, s.base))
-		if !cut && unclean && !last && !follows(segments[i+1].base, s, end, recoveryPoint) {
+		if !cut && unclean && !last && !follows(segments[i+1].base, s, end, l.gapsBelow) {
 			// A power loss has left the files in different states. The later segments do not
 			// continue this one.
 			l.location.dir().Logger.Warn("gap between segments; dropping the later ones", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition,
@@ -536,6 +540,20 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 		}
 	}
 	return segments, end, nil
+}
+
+// gapsAllowedBelow returns the offset up to which a gap between segments is not the work of a crash.
+func (l *loader) gapsAllowedBelow(segments []*segment, recoveryPoint cluster.Offset) cluster.Offset {
+	list := l.location.listed
+	if _, known := l.location.dir().RecoveryPoints.Get(l.location.tp); !known && list == nil {
+		return segments[len(segments)-1].base // see pinRecoveryPoint
+	}
+	for _, s := range segments {
+		if len(list) > 0 && s.base > list[len(list)-1].base {
+			return max(recoveryPoint, s.base)
+		}
+	}
+	return recoveryPoint
 }
 
 // lacksIndexes reports whether a segment that was found at the start has lost an index. An empty one

@@ -59,7 +59,7 @@ func (l *loader) recoverSegment(s *segment, recoveryPoint cluster.Offset, unclea
 		gap := err == nil && header.BaseOffset() > end && (position > checkedFrom || reader.fromStart)
 		if gap {
 			// No checksum covers the base offset. The first gap counts only if the next batch confirms it.
-			if unclean && contiguous {
+			if unclean && contiguous && header.BaseOffset() >= l.gapsBelow {
 				confirmed := reader.continues(position+size, header.NextOffset())
 				if header, size, err = reader.check(position); err == nil && !confirmed { // read again: the buffer has moved on
 					err = reader.corrupt(position, fmt.Errorf("batch at offset %d follows offset %d at once", header.BaseOffset(), end-1))

@@ -126,6 +126,9 @@ func (w *writer) roll(base cluster.Offset, nowMs int64) (*segment, error) {
 	if old.base == base {
 		return old, nil // empty: nothing to roll
 	}
+	if err := w.pinRecoveryPoint(); err != nil {
+		return nil, w.location.failUnlessFull(err)
+	}
 	if err := old.flushIndexes(true); err != nil {
 		return nil, w.location.failUnlessFull(err)
 	}
@@ -148,6 +151,17 @@ func (w *writer) roll(base cluster.Offset, nowMs int64) (*segment, error) {
 	}
 	w.location.dir().Logger.Debug("segment rolled", "topic", w.location.tp.Topic, "partition", w.location.tp.Partition, "base", base)
 	return fresh, nil
+}
+
+// pinRecoveryPoint checkpoints a log that rolls before its first periodic checkpoint. So a log of several segments
+// lacks a recovery point only if the checkpoint was lost, and a start need not take its gaps for the work of a crash.
+func (w *writer) pinRecoveryPoint() error {
+	points := &w.location.dir().RecoveryPoints
+	if points.Mentions(w.location.tp) {
+		return nil
+	}
+	points.Set(w.location.tp, w.recoveryPoint)
+	return points.Write(false)
 }
 
 // undoRoll removes a segment whose files had no room. A start would take it for the end of the log.

@@ -224,8 +224,8 @@ func (c *OffsetCheckpoint) Write(always bool) error {
 	return nil
 }
 
-// mentions reports whether a start after a crash would find an offset for the partition.
-func (c *OffsetCheckpoint) mentions(tp cluster.TopicPartition) bool {
+// Mentions reports whether a start after a crash would find an offset for the partition.
+func (c *OffsetCheckpoint) Mentions(tp cluster.TopicPartition) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, found := c.written[tp]
@@ -265,7 +265,7 @@ func (c *OffsetCheckpoint) Lower(tp cluster.TopicPartition, limit cluster.Offset
 func (d *Directory) DropStaleCheckpoints(tp cluster.TopicPartition) error {
 	for _, checkpoint := range d.Checkpoints() {
 		checkpoint.Remove(tp) // still there if the log was deleted by the process before
-		if checkpoint.mentions(tp) {
+		if checkpoint.Mentions(tp) {
 			if err := checkpoint.Write(true); err != nil {
 				return err
 			}
