@@ -18,17 +18,21 @@ class Entry:
     cause: str = NO_CAUSE  # of a failure
 
     def counts_for(self, key: str) -> bool:
-        """A change of prose ends a pass, but no failure."""
-        return self.key == key or (self.result != "passed" and self.key.split("-")[0] == key.split("-")[0])
+        """A change ends a pass, but no failure: only a cause shows that the change has anything to do with it."""
+        return self.key == key or self.result != "passed"
 
 
 class Ledger:
     def __init__(self, keys: dict[str, str]) -> None:
-        """Takes the present key of each job, and ignores the entries of other keys."""
+        """Takes the present key of each job, and ignores the passes of other keys."""
         self.keys = keys
         lines = PATH.read_text().splitlines()[1:] if PATH.exists() else []
         entries = (Entry(*line.split("\t")) for line in lines if line)
         self.entries = [e for e in entries if e.counts_for(keys.get(e.job, ""))]
+
+    def orphans(self) -> list[str]:
+        """Returns the jobs that have left the table with a failure that lacks a cause."""
+        return [job for job in dict.fromkeys(e.job for e in self.entries) if job not in self.keys and self.unexplained(job)]
 
     def unexplained(self, job: str) -> list[Entry]:
         return [e for e in self.entries if e.job == job and e.result != "passed" and e.cause == NO_CAUSE]

@@ -155,10 +155,11 @@ def qualify(fixed: list[Job], jobs: list[Job], deadline: float, check: bool, cau
                 require_unchanged("diff", "--name-only", commit)
             book.add(a.job.name, a.passed, a.seconds, a.processor_seconds)
     passed, failed, waiting = ([job.name for job in jobs if book.state(job.name) == state] for state in ("passed", "failed", "open"))
+    failed += book.orphans()
     rows = ", ".join(dict.fromkeys(name.split("/")[0] for name in waiting))
     say(f"{len(waiting)} of {len(jobs)} jobs have yet to run" + (rows and f", in {rows}"))
     if failed:
-        say("A failed job runs again after a change of its code, or after --cause.")
+        say("A failed job runs again after --cause. Until then, .ci/run JOB tries it without the ledger.")
     return conclude(len(passed), failed) and not waiting
 
 

@@ -79,13 +79,21 @@ class Commands(unittest.TestCase):
     def test_a_failure_needs_a_cause_and_a_pass(self) -> None:
         self.begin(row("a", "ls bin/room"))
         self.expect(".ci/qualify", 1, "a")
-        self.commit("touch a.md")
-        self.expect("touch bin/room; .ci/qualify", 1, "")
+        for change in "touch a.md", "touch a", "echo >source":
+            self.commit(change)
+            self.assertIn("0 passed, 1 failed", self.expect("touch bin/room; .ci/qualify", 1, ""))
         self.expect(".ci/qualify --cause a ' '", 1, "")
         self.expect(".ci/qualify --cause a 'a full disk'", 0, "")
         self.expect(".ci/qualify --check", 1, "")
         self.expect(".ci/qualify", 0, "a")
         self.shell("grep 'failed.*a full disk' .ci/ledger.tsv; grep bin/room bin/jobs/a.failed-*")
+
+    def test_a_failure_survives_a_new_name_of_its_job(self) -> None:
+        self.begin(row("a", "false"))
+        self.expect(".ci/qualify", 1, "a")
+        self.commit("sed -i 's/^.a.$/[b]/; s/false/true/' .ci/jobs.toml")
+        self.assertIn("not passed: a", self.expect(".ci/qualify", 1, "a"))
+        self.expect(".ci/qualify --cause a 'a wrong command'; .ci/qualify --check", 0, "")
 
     def test_only_a_commit_is_qualified(self) -> None:
         self.begin(row("a", "echo >source"))

@@ -43,12 +43,10 @@ class Job:
         return (self.name + "/").startswith(name.rstrip("/") + "/")
 
     def key(self) -> str:
-        """Hashes the command, and the inputs as git's index has them: CODE-PROSE. It is the same in every clone."""
+        """Hashes the command, and the inputs as git's index has them. It is the same in every clone."""
         files = [line for paths in self.inputs
                  for line in output("git", "ls-files", "--stage", "--", *paths.split(), f":!{ledger.PATH}").splitlines()]
-        code = (self.row.command, self.words, [line for line in files if not line.endswith(".md")])
-        prose = [line for line in files if line.endswith(".md")]
-        return "-".join(hashlib.sha256(repr(part).encode()).hexdigest()[:12] for part in (code, prose))
+        return hashlib.sha256(repr((self.row.command, self.words, files)).encode()).hexdigest()[:12]
 
 
 def read() -> list[Job]:
