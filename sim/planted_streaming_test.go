@@ -236,7 +236,7 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name: "consumers read one record too far",
-		Edits: always(inReplication+"fetch.go", "	default:\n		v.limit = v.highWatermark\n",
+		Edits: always(inReplication+"fetch_check.go", "	default:\n		v.limit = v.highWatermark\n",
 			"	default:\n		v.limit = v.highWatermark\n		if planted(BUG) {\n			v.limit = min(v.highWatermark+1, h.log.EndOffset())\n		}\n"),
 		Proves:  []string{"reader-goes-on"},
 		Because: "it may be lost with the leader",

@@ -469,7 +469,7 @@ func TestComparisonWithADamagedBatchDuringAStop(t *testing.T) {
 	leader, request := leaderWithDamagedBatch(t)
 	answer := commitlog.ErrWouldWait
 	op := &fetchOp{m: leader, request: request, done: func(results []FetchResult) { answer = results[0].Err }}
-	views := op.lookAnew(request.Parts)
+	views := op.check(request.Parts)
 	leader.Close()
 	if op.respond(request.Parts, views); errors.Is(answer, commitlog.ErrWouldWait) {
 		t.Error("the follower gets no answer, or an internal error")
