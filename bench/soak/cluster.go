@@ -21,6 +21,9 @@ var (
 	brokerSettings = map[string]string{
 		"min.insync.replicas":                      "2",
 		"log.segment.delete.delay.ms":              "1000",
+		"log.initial.task.delay.ms":                "1000",
+		"log.retention.check.interval.ms":          "1000",
+		"log.cleaner.backoff.ms":                   "1000",
 		"offsets.retention.minutes":                "5",
 		"offsets.retention.check.interval.ms":      "30000",
 		"offsets.topic.segment.bytes":              "16384",
@@ -72,7 +75,11 @@ func (c *cluster) start(ctx context.Context) error {
 	if err := c.Start(ctx); err != nil {
 		return err
 	}
-	return c.StartLoad(ctx, trial.LoadConfig{Topic: "steady", Partitions: 3, Replicas: 3, MinInsync: 2, Every: 250 * time.Millisecond})
+	load := trial.LoadConfig{Topic: "steady", Partitions: 3, Replicas: 3, MinInsync: 2, Every: 250 * time.Millisecond}
+	if err := c.StartLoad(ctx, load); err != nil {
+		return err
+	}
+	return retry(ctx, func() error { return c.createUpkeepTopics(ctx) })
 }
 
 // randomFault returns the schedule of a fault and its end.

@@ -4,8 +4,9 @@
 //	go build ./cmd/understudy && go run ./bench/soak -program ./understudy
 //
 // It fails if a record is lost, duplicated or reordered, if a server exits or the cluster does not
-// recover, or if a server's memory, goroutines or descriptors grow. It judges no pauses, so the machine
-// may be busy. To find a leak, set UNDERSTUDY_PROFILE to a folder for the servers' heap profiles.
+// recover, if retention or the cleaner has not run, or if a server's memory, goroutines or descriptors grow.
+// It judges no pauses, so the machine may be busy.
+// To find a leak, set UNDERSTUDY_PROFILE to a folder for the servers' heap profiles.
 package main
 
 import (
@@ -59,15 +60,19 @@ func run(ctx context.Context, program string, length time.Duration, rounds int) 
 	if err := bounded(ctx, c.start); err != nil {
 		return err
 	}
-	for number, end := 0, time.Now().Add(length); time.Now().Before(end) || number < rounds; number++ {
+	number := 0
+	for end := time.Now().Add(length); time.Now().Before(end) || number < rounds; number++ {
 		next := time.Now().Add(roundEvery)
 		err := bounded(ctx, func(ctx context.Context) error { return c.round(ctx, number) })
 		if err := errors.Join(err, fleet.Sleep(ctx, time.Until(next)), bounded(ctx, c.measure)); err != nil {
 			return fmt.Errorf("round %d: %w", number, err)
 		}
 	}
+	upkeep := bounded(ctx, func(ctx context.Context) error {
+		return retry(ctx, func() error { return c.checkUpkeep(number) })
+	})
 	audit := c.Audit(ctx)
-	if err := errors.Join(judge(os.Stdout, c.survivors), audit.Err(), c.Stop(ctx)); err != nil {
+	if err := errors.Join(upkeep, judge(os.Stdout, c.survivors), audit.Err(), c.Stop(ctx)); err != nil {
 		return err
 	}
 	fmt.Println(audit.Records.Acknowledged, "records were acknowledged; each was read once, in order")

@@ -44,6 +44,9 @@ func (c *cluster) round(ctx context.Context, number int) error {
 	if err != nil {
 		return err
 	}
+	if err := retry(ctx, func() error { return c.feedUpkeep(ctx, number) }); err != nil {
+		return err
+	}
 	var faultErr error
 	err = copier.Run(ctx, func() { faultErr = c.Play(ctx, c.randomFault()...) })
 	if err := errors.Join(err, faultErr); err != nil {
