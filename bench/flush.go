@@ -97,6 +97,7 @@ func (o *flushOptions) withClusters(ctx context.Context, r *run, programs []*fle
 		c := flushCluster{dir: filepath.Join(dir, fmt.Sprint(i)), name: r.nameOf(program)}
 		options := fleetOptions(c.dir, program, 1, flushReplicas)
 		options.BrokerProperties["log.retention.check.interval.ms"] = "1000"
+		options.BrokerProperties["log.initial.task.delay.ms"] = "1000"
 		options.BrokerProperties["log.initial.task.delay.ms"] = "0"
 		options.BrokerProperties["log.segment.delete.delay.ms"] = "0"
 		if c.Fleet, err = fleet.New(options); err != nil {

@@ -7,7 +7,7 @@ import "understudy/sim/mutant"
 var agingBugs = []mutant.Bug{
 	{
 		Name:    "retention believes every clock",
-		Edits:   when(inLog+"manager.go", "trusted != nil && !trusted(now)", "false"),
+		Edits:   expr(inLog+"manager.go", "max(earliest.UnixMilli(), unknownMs)", "max(earliest.UnixMilli(), now.UnixMilli())"),
 		Proves:  []string{"expired-early"},
 		Because: "one machine that is weeks ahead empties all replicas",
 	},

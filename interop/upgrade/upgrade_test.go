@@ -62,7 +62,8 @@ type site struct {
 func newSite(t *testing.T, version *fleet.Program) *site {
 	s := &site{t: t, Fleet: harness.StartFleet(t, fleet.Options{Program: version, ManualTimes: true, BrokerProperties: map[string]string{
 		"min.insync.replicas": "2", "log.segment.bytes": "2000", "log.segment.delete.delay.ms": "0", "log.retention.check.interval.ms": "500",
-		"log.cleaner.backoff.ms": "500", "log.cleaner.min.cleanable.ratio": "0.01", "group.initial.rebalance.delay.ms": "0",
+		"log.initial.task.delay.ms": "500",
+		"log.cleaner.backoff.ms":    "500", "log.cleaner.min.cleanable.ratio": "0.01", "group.initial.rebalance.delay.ms": "0",
 
 		"offsets.topic.num.partitions": "1", "offsets.topic.segment.bytes": "20000",
 		"transaction.state.log.num.partitions": "1", "transaction.state.log.segment.bytes": "20000",

@@ -140,8 +140,11 @@ func (b *broker) clock() time.Time {
 	return wall
 }
 
-func (b *broker) clockTrusted(now time.Time) bool {
-	return b.serving != nil && b.serving.ClockTrusted(now)
+func (b *broker) clocks(now time.Time) (earliest, latest time.Time) {
+	if b.serving == nil {
+		return time.Time{}, time.Time{}
+	}
+	return b.serving.Clocks(now)
 }
 
 // stepAt has the process do something at a time of its clock.
@@ -303,7 +306,7 @@ func (b *broker) start() {
 		Dirs: w.config.logDirs(), FS: vfs.WithFaults(b.disk, b.script(b.incarnation)), BrokerID: b.id,
 		RecoveryThreads: 1, FlushBytes: w.config.flushBytes, Stepped: true, Now: b.clock, Logger: b.logger(),
 		Periods: w.config.logPeriods(), Tiered: w.config.tiers, OnDirFailure: b.dirFailed, Bare: w.config.chunk > 0,
-		SyncAfter: w.config.syncAfter(), Compact: w.config.ages, ClockTrusted: b.clockTrusted,
+		SyncAfter: w.config.syncAfter(), Compact: w.config.ages, Clocks: b.clocks,
 	})
 	b.opening = false
 	if err != nil {
@@ -315,7 +318,7 @@ func (b *broker) start() {
 	b.w.check.started(b)
 	b.every(w.flusherInterval(), b.logs.Background)
 	if w.config.compacts || w.config.compactsTransactions {
-		b.every(w.Between(200*time.Millisecond, 2*time.Second), b.logs.Compact)
+		b.every(w.Between(200*time.Millisecond, 2*time.Second), b.compact)
 	}
 	if w.config.smallDisks {
 		b.every(w.Between(5*time.Millisecond, 40*time.Millisecond), b.workOnDisks)

@@ -17,6 +17,21 @@ func (c *config) compactsTopic(name string) bool {
 	return c.compacts && ofProducers(name) || c.compactsTransactions && name == transactional
 }
 
+// compact runs the cleaner, and counts the logs from which it has removed something.
+func (b *broker) compact() {
+	logs := b.logs.All()
+	sizes := make([]int64, len(logs))
+	for i, l := range logs {
+		sizes[i] = l.Size()
+	}
+	b.logs.Compact()
+	for i, l := range logs {
+		if l.Size() < sizes[i] {
+			b.w.Counts["logs compacted"]++
+		}
+	}
+}
+
 // replaced reports whether a cleaner may remove all records in a range of offsets.
 func (p *partitionTruth) replaced(from, to int) bool {
 	if !p.compacted || to > len(p.ledger) {

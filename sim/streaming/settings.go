@@ -135,6 +135,7 @@ func (w *world) topicConfig(topic string) commitlog.LogConfig {
 func (c *config) logPeriods() commitlog.Periods {
 	periods := keys.DefaultBroker().LogPeriods
 	if c.tier.Enabled {
+		periods.InitialDelay = time.Second
 		periods.RetentionCheck = time.Second
 	}
 	return periods

@@ -125,7 +125,7 @@ type Broker struct {
 
 // LogPeriods has the fields of commitlog.Periods, which explains them.
 type LogPeriods = struct {
-	RetentionCheck, Checkpoint, HighWatermark, ProducerExpiration, ProducerExpirationCheck time.Duration
+	RetentionCheck, Checkpoint, HighWatermark, ProducerExpiration, ProducerExpirationCheck, InitialDelay time.Duration
 }
 
 // Cleaner has the fields of commitlog.CleanerConfig.
@@ -443,6 +443,7 @@ func (s *settings) logs(b *Broker) {
 	s.require(len(b.LogDirs) > 0, key, "names no directory", "give the directory for the data")
 	b.NumRecoveryThreadsPerDataDir = s.int("num.recovery.threads.per.data.dir")
 	b.LogPeriods.RetentionCheck = s.ms("log.retention.check.interval.ms")
+	b.LogPeriods.InitialDelay = s.ms("log.initial.task.delay.ms")
 	b.LogPeriods.Checkpoint = max(s.ms("log.flush.offset.checkpoint.interval.ms"), time.Millisecond)
 	b.LogPeriods.ProducerExpiration = s.ms("producer.id.expiration.ms")
 	b.LogPeriods.ProducerExpirationCheck = s.ms("producer.id.expiration.check.interval.ms")

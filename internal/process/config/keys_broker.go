@@ -132,7 +132,7 @@ var brokerKeys = index([]key{
 	{"log.flush.start.offset.checkpoint.interval.ms", Int, "60000", atLeast(0), readOnly, noEffect, "sets how often the log start offsets are written; they are written with the recovery points"},
 	{"log.index.interval.bytes", Int, "4096", atLeast(0), inTopics, supported, "Bytes of log between two entries of its index."},
 	{"log.index.size.max.bytes", Int, "10485760", atLeast(4), inTopics, supported, "Largest size of an index file."},
-	{"log.initial.task.delay.ms", Long, "30000", atLeast(0), readOnly, noEffect, "delays the first run of the log's background tasks; each waits its own interval"},
+	{"log.initial.task.delay.ms", Long, "30000", atLeast(0), readOnly, supported, "How long after a start the broker first looks for segments to delete."},
 	{"log.local.retention.bytes", Long, "-2", atLeast(-2), inTopics, supported, "The default of a topic's local.retention.bytes."},
 	{"log.local.retention.ms", Long, "-2", atLeast(-2), inTopics, supported, "The default of a topic's local.retention.ms."},
 	{"log.message.downconversion.enable", Bool, "true", nil, inTopics, supported, "Lets clients from before Kafka 0.11 read, for whom records are converted."},

@@ -60,6 +60,7 @@ func TierInto(dir string) map[string]string {
 		TierRoot:                              untrimmable(dir),
 		"remote.log.manager.task.interval.ms": "1000",
 		"log.retention.check.interval.ms":     "1000",
+		"log.initial.task.delay.ms":           "1000",
 		"understudy.remote.delete.delay.ms":   "0",
 	}
 }

@@ -16,6 +16,7 @@ var retentionKeys = []struct {
 	{"log.retention.minutes", longerThan(7 * 24 * 60)},
 	{"log.retention.hours", longerThan(7 * 24)},
 	{"log.retention.check.interval.ms", longerThan(300_000)},
+	{"log.initial.task.delay.ms", longerThan(30_000)},
 	{"log.cleanup.policy", func(value string) bool { return !strings.Contains(value, "delete") }},
 	{"log.cleaner.enable", func(value string) bool { return strings.EqualFold(value, "false") }},
 	{"log.cleaner.threads", func(value string) bool { return value == "0" }},

@@ -289,7 +289,7 @@ func (b *Broker) openLogs(tiered func(topic string) bool) error {
 		Compact:             b.config.LogCleaner,
 		Tiered:              tiered,
 		OnDirFailure:        b.logDirFailed,
-		ClockTrusted:        b.clock.Trusted,
+		Clocks:              b.clock.Span,
 		OnRoom:              b.logDirHasRoom,
 		Logger:              b.logger,
 	})
@@ -367,7 +367,7 @@ func (b *Broker) startTokens(ctx context.Context) error {
 	}
 	b.background.Loop(b.tokenChanges.Run)
 	b.background.Loop(func(ctx context.Context) {
-		b.tokens.Expire(ctx, func() bool { return b.controller.Active() && b.clock.Trusted(b.runner.Now()) })
+		b.tokens.Expire(ctx, b.controller.Active, &b.clock)
 	})
 	return b.tokens.LoadAll(ctx)
 }

@@ -97,8 +97,8 @@ func (s *Stepped) HandOver(ctx context.Context) { s.broker.handOver(ctx) }
 // Epoch is Broker.Epoch.
 func (s *Stepped) Epoch() cluster.BrokerEpoch { return s.broker.Epoch() }
 
-// ClockTrusted is for commitlog.Config.
-func (s *Stepped) ClockTrusted(now time.Time) bool { return s.broker.clock.Trusted(now) }
+// Clocks is for commitlog.Config.
+func (s *Stepped) Clocks(now time.Time) (earliest, latest time.Time) { return s.broker.clock.Span(now) }
 
 // ConfirmSession returns nil if the ensemble still has the broker's registration. A loop calls it.
 func (s *Stepped) ConfirmSession(ctx context.Context) error { return s.broker.session.Confirm(ctx) }

@@ -35,7 +35,7 @@ func (b *Broker) attachTier() {
 	}
 	b.tier = tiering.New(b.config.Tiering, tiering.Broker{
 		Self: b.id, Archive: b.config.Archive, Logs: b.logs, Replicas: b.replicas, Metadata: b.metadata, Peers: b.outside.Network,
-		Runner: b.outside.NewRunner(), UUID: b.outside.UUID, Logger: b.logger, RetentionCheck: b.config.LogPeriods.RetentionCheck,
+		Runner: b.outside.NewRunner(), UUID: b.outside.UUID, Logger: b.logger, InitialDelay: b.config.LogPeriods.InitialDelay,
 		ClusterID: b.ClusterID(), Ensemble: b.registry,
 		MetadataSize: zkmode.AwaitSizeOf(b.zk, cluster.RemoteMetadataTopic),
 	})

@@ -409,8 +409,8 @@ func TestLostSettingsDeleteNoRemoteRecord(t *testing.T) {
 	c.expect(0, 20)
 }
 
-func TestALongCheckIntervalHoldsRemoteRetentionBack(t *testing.T) {
-	c := newTieredCluster(t, 1, 1, map[string]string{"log.retention.check.interval.ms": "86400000", "log.retention.ms": "1000"})
+func TestALongInitialDelayHoldsRemoteRetentionBack(t *testing.T) {
+	c := newTieredCluster(t, 1, 1, map[string]string{"log.initial.task.delay.ms": "86400000", "log.retention.ms": "1000"})
 	c.produce(0, 0, 20)
 	c.awaitLocalStart(0, 20)
 	before := len(c.store.Objects())

@@ -15,9 +15,9 @@ type DiskSpace struct {
 	// SecondsLeft is how long the room lasts at the rate of the last hour. It is nil if the free space does not
 	// shrink, or if the broker has not watched it for long enough.
 	SecondsLeft *int64 `json:"seconds_left,omitempty"`
-	// ClockAheadSeconds is not 0 while the broker deletes nothing by age, because its clock is so far from the cluster's.
+	// ClockAheadSeconds is not 0 while the broker's clock is far from the cluster's. It deletes what is old by both.
 	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
-	// ClockUnconfirmed: it deletes nothing by age while it waits for another broker's clock.
+	// ClockUnconfirmed: it waits for another broker's clock, and retention by age is late meanwhile.
 	ClockUnconfirmed bool `json:"clock_unconfirmed,omitempty"`
 	// EnsembleAheadSeconds is not 0 while the broker takes the clock of the ensemble's leader for wrong.
 	EnsembleAheadSeconds int64 `json:"ensemble_ahead_seconds,omitempty"`

@@ -26,25 +26,99 @@ func closeSegment(t *testing.T, l *Log) {
 	must.NoError(t, l.Flush())
 }
 
-func TestADoubtedClockDeletesNothingByAge(t *testing.T) {
-	now, trusted := newClock(someTime), true
-	m := steppedCleaner(t, vfs.NewMem(), now)
-	m.config.ClockTrusted = func(time.Time) bool { return trusted }
-	config := DefaultLogConfig()
-	config.Compact = true
-	l := openLog(t, m, config)
-	keyed(t, l, someTime, "deleted", "")
-	must.NoError(t, m.CompactNow(t.Context(), l))
-	mustAppend(t, l, batchOf(t, idempotent(7, 0, 0), someTime, "v"))
-	closeSegment(t, l)
-	m.Background()
-	for _, want := range [][]string{{"0=", "1=v"}, nil} {
-		trusted = want == nil
+// clusterAhead is a Config.Clocks for a cluster whose time differs from the broker's.
+func clusterAhead(by time.Duration) func(time.Time) (earliest, latest time.Time) {
+	return func(now time.Time) (time.Time, time.Time) { return now.Add(min(by, 0)), now.Add(max(by, 0)) }
+}
+
+func unknownClocks(time.Time) (earliest, latest time.Time) { return time.Time{}, time.Time{} }
+
+func TestOnlyWhatIsOldByBothClocksIsDeleted(t *testing.T) {
+	const month = 30 * 24 * time.Hour
+	for name, test := range map[string]struct {
+		clocks  func(time.Time) (earliest, latest time.Time)
+		deletes bool
+	}{
+		"unknown":         {unknownClocks, false},
+		"a month behind":  {clusterAhead(-month), false},
+		"minutes behind":  {clusterAhead(-11 * time.Minute), true},
+		"minutes ahead":   {clusterAhead(11 * time.Minute), true},
+		"two years ahead": {clusterAhead(24 * month), true},
+	} {
+		now := newClock(someTime)
+		m := steppedCleaner(t, vfs.NewMem(), now)
+		config := DefaultLogConfig()
+		config.Compact = true
+		l := openLog(t, m, config)
+		keyed(t, l, someTime, "deleted", "")
+		must.NoError(t, m.CompactNow(t.Context(), l))
+		mustAppend(t, l, batchOf(t, idempotent(7, 0, 0), someTime, "v"))
+		closeSegment(t, l)
+		m.Background()
+
+		m.config.Clocks = test.clocks
 		now.Add(30 * dayMs)
 		must.NoError(t, m.CompactNow(t.Context(), l))
 		m.Background()
-		if got := allValues(t, l); !slices.Equal(got, want) || l.Producers().Knows(7) == trusted {
-			t.Errorf("trusted %t: records %q, producers %v", trusted, got, l.Producers().List())
+		want := []string{"0=", "1=v"}
+		if test.deletes {
+			want = nil
+		}
+		if got := allValues(t, l); !slices.Equal(got, want) || l.Producers().Knows(7) == test.deletes {
+			t.Errorf("%s: records %q, producers %v", name, got, l.Producers().List())
+		}
+	}
+}
+
+func TestATombstoneOutlastsTheCorrectionOfAClock(t *testing.T) {
+	now := newClock(someTime)
+	m := steppedCleaner(t, vfs.NewMem(), now)
+	m.config.Clocks = clusterAhead(30 * 24 * time.Hour)
+	config := DefaultLogConfig()
+	config.Compact = true
+	config.Delete = false
+	l := openLog(t, m, config)
+	keyed(t, l, someTime, "deleted", "")
+	must.NoError(t, m.CompactNow(t.Context(), l))
+
+	m.config.Clocks = clusterAhead(0)
+	for _, step := range []struct {
+		days int64
+		kept bool
+	}{{30, true}, {2, false}} {
+		now.Add(step.days * dayMs)
+		keyed(t, l, now.Load(), "other", "v")
+		must.NoError(t, m.CompactNow(t.Context(), l))
+		if got := allValues(t, l); slices.Contains(got, "0=") != step.kept {
+			t.Errorf("after %d more days: %q", step.days, got)
+		}
+	}
+}
+
+func TestRetentionFirstRunsAfterTheInitialDelay(t *testing.T) {
+	for name, test := range map[string]struct {
+		interval, withoutClock, want time.Duration
+	}{
+		"the default interval": {interval: 5 * time.Minute, want: 30 * time.Second},
+		"a short interval":     {interval: time.Second, want: 30 * time.Second},
+		"a late clock":         {interval: 5 * time.Minute, withoutClock: 42 * time.Second, want: 45 * time.Second},
+	} {
+		now := newClock(someTime)
+		m := steppedCleaner(t, vfs.NewMem(), now)
+		m.config.Periods.RetentionCheck = test.interval
+		l := openLog(t, m, DefaultLogConfig())
+		mustAppend(t, l, batchOf(t, record.DefaultOptions(), someTime-30*dayMs, "v"))
+		closeSegment(t, l)
+		for passed := time.Duration(0); passed <= test.want; passed += time.Second {
+			m.config.Clocks = clusterAhead(0)
+			if passed < test.withoutClock {
+				m.config.Clocks = unknownClocks
+			}
+			m.Background()
+			if deleted := l.StartOffset() == 1; deleted != (passed == test.want) {
+				t.Fatalf("%s: deleted %t after %v", name, deleted, passed)
+			}
+			now.Add(1000)
 		}
 	}
 }

@@ -14,8 +14,9 @@ import (
 
 const (
 	tickInterval               = time.Second
-	recoveryPointWriteInterval = time.Second // at most, after flushes
-	retentionWhenFull          = time.Second // instead of log.retention.check.interval.ms
+	recoveryPointWriteInterval = time.Second     // at most, after flushes
+	retentionWhenFull          = time.Second     // instead of log.retention.check.interval.ms
+	retentionWithoutClock      = 5 * time.Second // likewise, until the cluster's time is known
 	creationRetry              = 5 * time.Second
 )
 
@@ -133,17 +134,26 @@ func (k *keeper) eachTick(do func()) {
 	}
 }
 
-// schedule knows when each periodic task is due again. A task is due for the first time one
-// interval after the first call.
+// schedule knows when each periodic task is due again.
 type schedule map[string]time.Time
 
+// due is for a task that first runs one interval after the first call.
 func (s schedule) due(name string, now time.Time, interval time.Duration) bool {
+	return s.dueAfter(name, now, interval, interval)
+}
+
+// dueAfter is for a task that first runs a delay after the first call.
+func (s schedule) dueAfter(name string, now time.Time, delay, interval time.Duration) bool {
 	next, known := s[name]
-	if known && now.Before(next) {
+	if !known {
+		next = now.Add(delay)
+		s[name] = next
+	}
+	if now.Before(next) {
 		return false
 	}
 	s[name] = now.Add(interval)
-	return known
+	return true
 }
 
 // tick does the periodic work. Failures are recorded and reported.
@@ -159,7 +169,7 @@ func (k *keeper) tick() {
 	if due("recovery points", recoveryPointWriteInterval) {
 		_ = d.WriteCheckpoint(&d.RecoveryPoints)
 	}
-	if due("start offsets", periods.Checkpoint) {
+	if k.schedule.dueAfter("start offsets", now, min(periods.InitialDelay, periods.Checkpoint), periods.Checkpoint) {
 		_ = d.WriteCheckpoint(&d.StartOffsets)
 	}
 	if due("high watermarks", periods.HighWatermark) && d.HighWatermarkMoved.Swap(false) {
@@ -178,7 +188,7 @@ func (k *keeper) visitLogs() {
 		k.unvisited = slices.Collect(k.logs)
 	}
 	k.moveRecoveryPoints()
-	if due("retention", periods.RetentionCheck) || (k.dir.IsFull() && due("full", retentionWhenFull)) {
+	if k.retentionIsDue(now) {
 		k.runRetention()
 	}
 	if due("producers", periods.ProducerExpirationCheck) {
@@ -188,6 +198,19 @@ func (k *keeper) visitLogs() {
 			l.writer.Unlock()
 		}
 	}
+}
+
+// retentionIsDue follows Kafka's LogManager.startup. A check that could delete nothing by age is repeated soon.
+func (k *keeper) retentionIsDue(now time.Time) bool {
+	periods := &k.m.config.Periods
+	interval := periods.RetentionCheck
+	if k.m.ExpiryMs(now) == unknownMs {
+		interval = min(interval, retentionWithoutClock)
+	}
+	if k.visits.dueAfter("retention", now, periods.InitialDelay, interval) {
+		return true
+	}
+	return k.dir.IsFull() && k.visits.due("full", now, retentionWhenFull)
 }
 
 // CheckpointHighWatermarks writes replication-offset-checkpoint in all directories. The background also does this

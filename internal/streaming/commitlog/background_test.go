@@ -57,6 +57,7 @@ func TestADirectoryThatHangsStopsNoWorkInAnother(t *testing.T) {
 					return nil
 				}), "/a")
 				config.Dirs, config.Compact, config.Periods.RetentionCheck = []string{"/a", "/b"}, true, time.Second
+				config.Periods.InitialDelay = time.Second
 				m := openManager(t, config)
 				synctest.Wait() // the cleaner pauses; a flush that waits for its lock would stop the clock
 				giveWork(t, m, "/a")

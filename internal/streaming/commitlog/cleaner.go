@@ -374,12 +374,15 @@ func (c *cleaning) rewrite(reading *compaction.Reading) error {
 		return err
 	}
 	config := c.log.location.config.Load()
-	nowMs := c.log.location.expiryMs()
-	horizonMs := nowMs + min(config.Compaction.DeleteRetentionMs, math.MaxInt64-nowMs)
+	// A tombstone begins to age by the later clock, and expires by the earlier one. So it stays long enough by both.
+	m := c.cleaner.m
+	earliest, latest := m.config.Clocks(m.config.Now())
+	latestMs := max(latest.UnixMilli(), unknownMs)
+	horizonMs := latestMs + min(config.Compaction.DeleteRetentionMs, math.MaxInt64-latestMs)
 	filter := &compaction.Filter{
-		Keys: reading.Keys, End: reading.End, NowMs: nowMs, HorizonMs: horizonMs, LastBatches: last,
+		Keys: reading.Keys, End: reading.End, NowMs: earliest.UnixMilli(), HorizonMs: horizonMs, LastBatches: last,
 	}
-	if nowMs == distrustedMs {
+	if earliest.IsZero() {
 		filter.KeepTombstones()
 	}
 	filter.FollowTransactions(aborted)

@@ -56,17 +56,19 @@ type Config struct {
 
 	Logger *slog.Logger     // nil: discard
 	Now    func() time.Time // nil: time.Now; for retention and expiry
-	// ClockTrusted reports whether a result of Now may decide about deletions; nil: always.
-	ClockTrusted func(time.Time) bool
+	// Clocks returns the earlier and the later of a result of Now and the cluster's time. Both are zero while that is
+	// unknown. nil: Now is right.
+	Clocks func(now time.Time) (earliest, latest time.Time)
 }
 
-// Periods are the times of a Manager's periodic work. All must be set.
+// Periods are the times of a Manager's periodic work. All but InitialDelay must be set.
 type Periods struct {
 	RetentionCheck          time.Duration // log.retention.check.interval.ms
 	Checkpoint              time.Duration // log.flush.offset.checkpoint.interval.ms, and of start offsets
 	HighWatermark           time.Duration // replica.high.watermark.checkpoint.interval.ms
 	ProducerExpiration      time.Duration // producer.id.expiration.ms
 	ProducerExpirationCheck time.Duration // producer.id.expiration.check.interval.ms
+	InitialDelay            time.Duration // log.initial.task.delay.ms: until the first retention check
 }
 
 // LogConfig is the configuration of one topic's logs, as effective values.

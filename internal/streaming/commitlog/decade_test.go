@@ -39,11 +39,12 @@ func TestALogIsSmallAfterTenYears(t *testing.T) {
 			}
 			switch event := random.Intn(6); event {
 			case 0:
-				m.config.ClockTrusted = func(time.Time) bool { return false }
+				right := m.config.Clocks
+				m.config.Clocks = clusterAhead(-30 * 24 * time.Hour)
 				now.Add(30 * dayMs)
 				m.RunRetention()
 				now.Add(-30 * dayMs)
-				m.config.ClockTrusted = nil
+				m.config.Clocks = right
 			case 1, 2, 3:
 				must.NoError(t, m.Close(event == 1))
 				if event == 3 {

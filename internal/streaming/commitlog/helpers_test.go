@@ -32,7 +32,7 @@ func newClock(ms int64) *clock {
 
 func (c *clock) now() time.Time { return time.UnixMilli(c.Load()) }
 
-var testPeriods = Periods{5 * time.Minute, time.Minute, 5 * time.Second, 24 * time.Hour, 10 * time.Minute}
+var testPeriods = Periods{5 * time.Minute, time.Minute, 5 * time.Second, 24 * time.Hour, 10 * time.Minute, 30 * time.Second}
 
 // The files of a log directory, as Kafka names them.
 const (

@@ -113,6 +113,9 @@ func setDefaults(config *Config) {
 	if config.Now == nil {
 		config.Now = time.Now
 	}
+	if config.Clocks == nil {
+		config.Clocks = func(now time.Time) (time.Time, time.Time) { return now, now }
+	}
 	config.RecoveryThreads = cmp.Or(config.RecoveryThreads, runtime.GOMAXPROCS(0))
 	config.FlushBytes = cmp.Or(config.FlushBytes, defaultFlushBytes)
 	config.SyncAfter = cmp.Or(config.SyncAfter, defaultSyncAfter)
@@ -121,15 +124,13 @@ func setDefaults(config *Config) {
 
 func (m *Manager) nowMs() int64 { return m.config.Now().UnixMilli() }
 
-// distrustedMs is a time at which nothing is old.
-const distrustedMs = 0
+// unknownMs is a time at which nothing is old.
+const unknownMs = 0
 
-// ExpiryMs returns the time for a deletion by age: now or, if the clock may be wrong, one at which nothing is old.
+// ExpiryMs returns the time for a deletion by age: the earlier of both clocks, or unknownMs.
 func (m *Manager) ExpiryMs(now time.Time) int64 {
-	if trusted := m.config.ClockTrusted; trusted != nil && !trusted(now) {
-		return distrustedMs
-	}
-	return now.UnixMilli()
+	earliest, _ := m.config.Clocks(now)
+	return max(earliest.UnixMilli(), unknownMs)
 }
 
 func (m *Manager) expiryMs() int64 { return m.ExpiryMs(m.config.Now()) }

@@ -33,8 +33,8 @@ type Config struct {
 
 	// Promotion returns the first leader epoch since the cluster was a standby, or 0. It may be nil.
 	Promotion func() cluster.LeaderEpoch
-	// ClockTrusted is that of host.Config.
-	ClockTrusted func(time.Time) bool
+	// SweepTime is that of host.Config.
+	SweepTime func(time.Time) time.Time
 
 	Logger *slog.Logger
 	Runner background.Runner // nil: goroutines
@@ -74,7 +74,7 @@ func (c *Config) host() host.Config[*Group] {
 		New:           func(id string, now time.Time) *Group { return &Group{classic.New(id, settings, now)} },
 		NewImage:      func() host.Image[*Group] { return newImage(settings, &c.Consumer) },
 		Sweep:         c.sweep,
-		SweepInterval: c.ExpiryInterval, ClockTrusted: c.ClockTrusted,
+		SweepInterval: c.ExpiryInterval, SweepTime: c.SweepTime,
 		Acks: c.CommitAcks, WriteTimeout: c.CommitTimeout, Codec: c.Codec,
 		LoadBufferBytes: c.LoadBufferBytes, MessageMaxBytes: c.MessageMaxBytes, Logger: c.Logger, Runner: c.Runner,
 	}

@@ -572,19 +572,28 @@ func TestSessionsAreExtendedByAPause(t *testing.T) {
 	})
 }
 
-func TestNoOffsetExpiresByADoubtedClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		config := testConfig(newMemoryLog())
-		config.ClockTrusted = func(time.Time) bool { return false }
-		c := New(config)
-		defer c.Close()
-		elect(c, 1)
-		code := commit(t, c, "g", classic.JoinResult{Generation: -1}, 7)
-		time.Sleep(8 * 24 * time.Hour)
-		if got := committed(t, c, "g"); code != nil || got != 7 {
-			t.Error(code, got)
-		}
-	})
+func TestOffsetsExpireByTheEarlierClock(t *testing.T) {
+	for name, test := range map[string]struct {
+		sweepTime func(time.Time) time.Time
+		want      int64
+	}{
+		"unknown":        {func(time.Time) time.Time { return time.Time{} }, 7},
+		"days behind":    {func(now time.Time) time.Time { return now.Add(-48 * time.Hour) }, 7},
+		"minutes behind": {func(now time.Time) time.Time { return now.Add(-11 * time.Minute) }, -1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			config := testConfig(newMemoryLog())
+			config.SweepTime = test.sweepTime
+			c := New(config)
+			defer c.Close()
+			elect(c, 1)
+			code := commit(t, c, "g", classic.JoinResult{Generation: -1}, 7)
+			time.Sleep(8 * 24 * time.Hour)
+			if got := committed(t, c, "g"); code != nil || int64(got) != test.want {
+				t.Error(name, code, got)
+			}
+		})
+	}
 }
 
 // The log refuses the tombstones then, and no later sweep would write them.

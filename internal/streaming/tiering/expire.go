@@ -17,9 +17,9 @@ import (
 // deletedAtOnce is how many copies a step deletes, before other partitions have their turn.
 const deletedAtOnce = 64
 
-// usualRetentionCheck is the default of log.retention.check.interval.ms. With a longer one, an operator holds retention back
+// usualInitialDelay is the default of log.initial.task.delay.ms. With a longer one, an operator holds retention back
 // after a start, to correct the settings of a restored ensemble.
-const usualRetentionCheck = 5 * time.Minute
+const usualInitialDelay = 30 * time.Second
 
 // retentionOf returns no limits, and the reason, if a log with remote records has settings that are not meant for them.
 func (t *Tier) retentionOf(log *commitlog.Log) (catalog.Retention, error) {
@@ -31,7 +31,7 @@ func (t *Tier) retentionOf(log *commitlog.Log) (catalog.Retention, error) {
 	case log.HasRemote() && !config.Delete:
 		return r, fmt.Errorf("compaction waits for that: set cleanup.policy=compact,delete, and delete the records before offset %d", log.LocalStartOffset())
 	case commitlog.Mirrors(log):
-	case config.Delete && now.Sub(t.started) >= t.RetentionCheck-usualRetentionCheck:
+	case config.Delete && now.Sub(t.started) >= t.InitialDelay-usualInitialDelay:
 		r.Ms, r.Bytes = config.RetentionMs, config.RetentionBytes
 	}
 	return r, nil

@@ -73,8 +73,8 @@ type Broker struct {
 	UUID      func() [16]byte   // nil: from the operating system
 	Logger    *slog.Logger
 
-	RetentionCheck time.Duration               // log.retention.check.interval.ms
-	MetadataSize   func(context.Context) int32 // feed.Config.Size
+	InitialDelay time.Duration               // log.initial.task.delay.ms
+	MetadataSize func(context.Context) int32 // feed.Config.Size
 }
 
 // Tier is the tiered storage of one broker. It is a replication.Tier.

@@ -23,7 +23,7 @@ const Topic = cluster.TransactionsTopic
 
 // Config configures a Coordinator.
 type Config struct {
-	ClockTrusted func(time.Time) bool // that of host.Config
+	SweepTime func(time.Time) time.Time // that of host.Config
 
 	Log host.Log
 	// Partitions returns the partition count of Topic: 0 if there is no topic, -1 while it is unknown.
@@ -64,7 +64,7 @@ func (config *Config) host(c *Coordinator) host.Config[*lifecycle.Transaction] {
 		Name: "transaction coordinator", Topic: Topic, Log: config.Log, Partitions: config.Partitions,
 		New:      func(id string, now time.Time) *lifecycle.Transaction { return lifecycle.New(id, settings, now) },
 		NewImage: func() host.Image[*lifecycle.Transaction] { return &image{settings, map[string]loadedID{}} },
-		Sweep:    (*lifecycle.Transaction).Expire, SweepInterval: config.ExpirationInterval, ClockTrusted: config.ClockTrusted,
+		Sweep:    (*lifecycle.Transaction).Expire, SweepInterval: config.ExpirationInterval, SweepTime: config.SweepTime,
 		Acks: -1, WriteTimeout: config.WriteTimeout, LoadBufferBytes: config.LoadBufferBytes, MessageMaxBytes: config.MessageMaxBytes,
 		Logger: config.Logger, Runner: config.Runner,
 	}

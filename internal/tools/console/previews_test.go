@@ -101,7 +101,7 @@ func TestAHarmlessPreviewCanGoStale(t *testing.T) {
 func TestChangesOfTopicsShowWhatTheyDestroy(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()
-	s := newStage(t, 1, map[string]string{"log.retention.hours": "2", "log.retention.check.interval.ms": "86400000"})
+	s := newStage(t, 1, map[string]string{"log.retention.hours": "2", "log.initial.task.delay.ms": "86400000"})
 	s.topic("orders", []int32{1})
 	r := s.reader(Config{Changes: true})
 	r.Posts("/topics/orders/settings", "setting", "retention.ms", "value", "-1")

@@ -53,11 +53,11 @@ func checkClocks(spaces []admin.DirSpace) (found Findings) {
 		}
 		named[s.Broker] = true
 		if s.ClockUnconfirmed {
-			found.add(Warning, fmt.Sprintf("Broker %d deletes nothing by age for up to an hour: no other broker has confirmed its clock "+
+			found.add(Warning, fmt.Sprintf("Broker %d holds retention by age back for up to an hour: no other broker has confirmed its clock "+
 				"since it started, or since the clock jumped.", s.Broker), "Check its clock, and start the other brokers. retention.bytes works meanwhile.")
 			continue
 		}
-		found.add(Warning, fmt.Sprintf("The clock of broker %d is %s the cluster's, so it deletes nothing by age, and its disks can fill.",
+		found.add(Warning, fmt.Sprintf("The clock of broker %d is %s the cluster's. It deletes only records that are old by both clocks.",
 			s.Broker, aheadText(s.ClockAheadSeconds)), "Correct its clock or, if that is right, the leading coordinator's.")
 	}
 	if ensembleAhead != 0 {

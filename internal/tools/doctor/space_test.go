@@ -138,7 +138,7 @@ func TestAWrongClockIsNamedOnce(t *testing.T) {
 	}
 	wrong.EnsembleAheadSeconds, wrong.ClockUnconfirmed = 0, true
 	found = checkClocks([]admin.DirSpace{wrong, wrong})
-	if len(found) != 1 || !strings.Contains(found[0].Problem, "Broker 2 deletes nothing by age") {
+	if len(found) != 1 || !strings.Contains(found[0].Problem, "Broker 2 holds retention by age back") {
 		t.Error(found)
 	}
 }

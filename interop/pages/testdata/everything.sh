@@ -62,6 +62,7 @@ rsm.config.storage.root=/run/tier
 rlmm.config.remote.log.metadata.topic.num.partitions=3
 remote.log.manager.task.interval.ms=500
 log.retention.check.interval.ms=1000
+log.initial.task.delay.ms=1000
 END
 COMMANDS
 export CAPABILITIES=+net_admin,+net_raw

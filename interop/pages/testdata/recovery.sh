@@ -41,7 +41,7 @@ remove_clicks() {
 
 # The backup lacks a topic, and has a retention that would delete all orders right after the next start.
 back_up_and_continue() {
-  on 1 2 3 <<<'echo log.retention.check.interval.ms=86400000 >>/etc/understudy/server.properties' # not before that start
+  on 1 2 3 <<<'echo log.initial.task.delay.ms=86400000 >>/etc/understudy/server.properties' # not before that start
   broker restart 1 2 3
   in_sync
   understudy consume orders --group readers --number $orders
@@ -50,7 +50,7 @@ back_up_and_continue() {
   understudy znode --zookeeper host1:2181 backup "$TMPDIR/ensemble"
   understudy config unset topic/orders retention.ms
   on 1 2 3 <<<'cp "$TMPDIR/ensemble" /var/backups'
-  on 1 2 3 <<<'echo log.retention.check.interval.ms=100 >>/etc/understudy/server.properties'
+  on 1 2 3 <<<'printf "%s=100\n" log.initial.task.delay.ms log.retention.check.interval.ms >>/etc/understudy/server.properties'
   write_orders
   has orders $(seq $orders)
   understudy topic create payments --partitions 3

@@ -19,11 +19,11 @@ const (
 	clockWitnessWait = time.Hour
 )
 
-// Clock decides whether a broker may delete by age: only while its wall clock is close to the cluster's. The other
-// replicas follow a deletion, so one wrong clock would empty all of them.
+// Clock keeps the cluster's time next to the broker's wall clock. A broker deletes only what is old by both: the other
+// replicas follow a deletion, so one clock that is ahead would empty all of them.
 //
 // The monotonic clock carries the last reading forward. So a jump of the wall clock counts immediately, and an ensemble
-// that is down stops no retention. The zero value has no reading, and trusts nothing.
+// that is down stops no retention. The zero value has no reading, so nothing is old.
 type Clock struct{ last atomic.Pointer[clockReading] }
 
 // clockReading has what a broker knew at a moment of this process. Only at has a monotonic reading.
@@ -100,8 +100,41 @@ func (r *clockReading) offset(now time.Time) time.Duration {
 
 func (r *clockReading) trusts(now time.Time) bool { return !r.waits && r.offset(now) == 0 }
 
-// Trusted reports whether a time that this process has just read may decide about a deletion.
-func (c *Clock) Trusted(now time.Time) bool {
+// second returns the time by the clock that is not the broker's wall clock, if there is one.
+func (r *clockReading) second(now time.Time) (_ time.Time, known bool) {
+	then := r.cluster
+	if r.waits { // the ensemble may run on this machine
+		then = r.steady
+	}
+	return then.Add(now.Sub(r.at)), !then.IsZero()
+}
+
+// Span returns the earlier and the later of both clocks, for a time that this process has just read. Both are that time
+// while the clocks agree. Both are zero while the broker has no second clock.
+func (c *Clock) Span(now time.Time) (earliest, latest time.Time) {
+	last := c.last.Load()
+	if last == nil {
+		return time.Time{}, time.Time{}
+	}
+	second, known := last.second(now)
+	switch ahead := farAhead(now, second); {
+	case !known:
+		return time.Time{}, time.Time{}
+	case ahead > 0:
+		return second, now
+	case ahead < 0:
+		return now, second
+	}
+	return now, now
+}
+
+// Earliest returns the time that decides about a deletion by age: see Span.
+func (c *Clock) Earliest(now time.Time) time.Time {
+	earliest, _ := c.Span(now)
+	return earliest
+}
+
+func (c *Clock) trusted(now time.Time) bool {
 	last := c.last.Load()
 	return last != nil && last.trusts(now)
 }
@@ -128,14 +161,14 @@ func (c *Clock) Run(ctx context.Context, b *Broker) {
 		err := c.maybeRenew(ctx, b, b.Runner.Now().Sub(began) < clockWitnessWait)
 		now := b.Runner.Now()
 		ahead, _ := c.Offsets(now)
-		switch trusted := c.Trusted(now); {
+		switch trusted := c.trusted(now); {
 		case ctx.Err() != nil:
 		case trusted && warned:
 			warned = false
 			b.Logger.Info("the cluster confirms this broker's clock again")
 		case !trusted && !warned && (ahead != 0 || err != nil || now.Sub(began) > time.Minute):
 			warned = true
-			b.Logger.Warn("the cluster does not confirm this broker's clock, so the broker deletes nothing by age; "+
+			b.Logger.Warn("the cluster does not confirm this broker's clock, so the broker deletes only what is old by both clocks; "+
 				"check the clocks of brokers and coordinators, and that other brokers run", "ahead", ahead.Round(time.Second), "error", err)
 		}
 	}
@@ -144,7 +177,7 @@ func (c *Clock) Run(ctx context.Context, b *Broker) {
 func (c *Clock) maybeRenew(ctx context.Context, b *Broker, young bool) (err error) {
 	now, last, image := b.Runner.Now(), c.last.Load(), b.Metadata.Image()
 	othersRun := len(image.Brokers()) > 1
-	if _, ensembleAhead := c.Offsets(now); c.Trusted(now) && ensembleAhead == 0 {
+	if _, ensembleAhead := c.Offsets(now); c.trusted(now) && ensembleAhead == 0 {
 		expectsOthers := young && last.lone && othersRun
 		// By the wall clock, so that the other brokers learn of a correction.
 		if !expectsOthers && now.Round(0).Sub(last.at).Abs() < clockRenewal {

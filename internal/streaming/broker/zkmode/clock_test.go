@@ -8,8 +8,8 @@ import (
 func TestOneWrongClockNeitherDeletesNorStopsRetention(t *testing.T) {
 	const month = 30 * 24 * time.Hour
 	right := time.UnixMilli(1_800_000_000_000)
-	if new(Clock).Trusted(right) {
-		t.Error("trusted without a reading")
+	if !new(Clock).Earliest(right).IsZero() {
+		t.Error("a time without a reading")
 	}
 	for name, test := range map[string]struct {
 		own, ensemble, want time.Duration
@@ -18,6 +18,7 @@ func TestOneWrongClockNeitherDeletesNorStopsRetention(t *testing.T) {
 		shared              bool
 	}{
 		"close":                            {own: 9 * time.Minute, others: []time.Duration{-clockRenewal, -clockRenewal}},
+		"the ensemble is minutes ahead":    {ensemble: 11 * time.Minute, want: -11 * time.Minute},
 		"ahead":                            {own: month, want: month},
 		"behind":                           {own: -month, want: -month, others: []time.Duration{0, 0}},
 		"the ensemble is ahead":            {ensemble: month, others: []time.Duration{0, 0}},
@@ -48,7 +49,11 @@ func TestOneWrongClockNeitherDeletesNorStopsRetention(t *testing.T) {
 			c.last.Store(readClocks(c.last.Load(), now, clockWitnesses{right.Add(test.ensemble).UnixMilli(), others, test.shared, false}))
 			later := now.Add(time.Hour)
 			own, ensemble := c.Offsets(later)
-			if own != test.want || c.Trusted(later) != (test.want == 0) || (own-ensemble).Round(time.Hour) != (test.own-test.ensemble).Round(time.Hour) {
+			earliest, latest := c.Span(later)
+			if !earliest.Equal(later.Add(-max(test.want, 0))) || !latest.Equal(later.Add(-min(test.want, 0))) {
+				t.Errorf("%s: at %v, the clocks span %v to %v", name, later, earliest, latest)
+			}
+			if own != test.want || (own-ensemble).Round(time.Hour) != (test.own-test.ensemble).Round(time.Hour) {
 				t.Errorf("%s: off by %v, want %v; the ensemble by %v", name, own, test.want, ensemble)
 			}
 		}
@@ -63,13 +68,13 @@ func TestTheFirstBrokerOfSeveralWaitsForAnotherClock(t *testing.T) {
 	var last *clockReading
 	for step, w := range []clockWitnesses{alone, alone, joined, alone} {
 		last = readClocks(last, now, w)
-		if last.trusts(now) != (step >= 2) {
+		if _, known := last.second(now); known != (step >= 2) {
 			t.Errorf("step %d: %+v", step, last)
 		}
 	}
 }
 
-func TestAJumpWithoutAWitnessHoldsRetentionForAnHour(t *testing.T) {
+func TestAJumpWithoutAWitnessCountsAfterAnHour(t *testing.T) {
 	jump := time.UnixMilli(1_800_000_000_000)
 	var c Clock
 	c.last.Store(&clockReading{at: jump, steady: jump.Add(-2 * time.Hour)})
@@ -77,7 +82,11 @@ func TestAJumpWithoutAWitnessHoldsRetentionForAnHour(t *testing.T) {
 		now := jump.Add(time.Duration(minutes) * time.Minute)
 		c.last.Store(readClocks(c.last.Load(), now, clockWitnesses{ensembleMs: now.UnixMilli(), shared: true}))
 		own, ensemble := c.Offsets(now)
-		if c.Trusted(now) != (minutes >= 60) || c.Waits() != (0 < minutes && minutes < 60) || own != 0 || ensemble != 0 {
+		want := now
+		if minutes < 60 {
+			want = now.Add(-2 * time.Hour)
+		}
+		if !c.Earliest(now).Equal(want) || c.Waits() != (0 < minutes && minutes < 60) || own != 0 || ensemble != 0 {
 			t.Errorf("after %d minutes: %+v", minutes, c.last.Load())
 		}
 	}

@@ -70,20 +70,33 @@ func (t *Tokens) Login(id, mechanism string) (authentication.DelegationToken, er
 	return authentication.DelegationToken{Owner: token.owner, Expires: time.UnixMilli(token.expiryMs), Keys: keys}, err
 }
 
+// tokenPoll is how soon a new controller looks for expired tokens. Kafka's does so when it is elected.
+const tokenPoll = time.Second
+
 // Expire deletes expired tokens while this broker is the controller, until ctx ends.
-func (t *Tokens) Expire(ctx context.Context, isController func() bool) {
-	for background.Sleep(ctx, t.Runner, t.Config.DelegationTokens.CheckInterval) {
-		t.keys.Clear() // forgets those of deleted tokens
-		if isController() {
-			t.deleteExpired(ctx)
+func (t *Tokens) Expire(ctx context.Context, isController func() bool, clock *Clock) {
+	interval := t.Config.DelegationTokens.CheckInterval
+	var cleared, checked time.Time
+	for background.Sleep(ctx, t.Runner, min(interval, tokenPoll)) {
+		now := t.Runner.Now()
+		if now.Sub(cleared) >= interval {
+			cleared = now
+			t.keys.Clear() // forgets those of deleted tokens
+		}
+		switch earliest := clock.Earliest(now); {
+		case !isController() || earliest.IsZero():
+			checked = time.Time{}
+		case now.Sub(checked) >= interval:
+			checked = now
+			t.deleteExpired(ctx, earliest)
 		}
 	}
 }
 
-func (t *Tokens) deleteExpired(ctx context.Context) {
+func (t *Tokens) deleteExpired(ctx context.Context, now time.Time) {
 	tokens, err := t.Registry.Tokens(ctx)
 	for i := range tokens {
-		if tokens[i].ExpiryMs < time.Now().UnixMilli() {
+		if tokens[i].ExpiryMs < now.UnixMilli() {
 			err = errors.Join(err, t.Registry.ChangeToken(ctx, registry.OpDelete, &tokens[i]))
 		}
 	}

@@ -68,7 +68,7 @@ type Reader interface {
 	Finish() error
 }
 
-// Config configures a Host. All fields are required, except Sweep, ClockTrusted and Runner.
+// Config configures a Host. All fields are required, except Sweep, SweepTime and Runner.
 type Config[M statemachine.Machine] struct {
 	Name  string // of the coordinator, for the log: "group coordinator"
 	Topic string
@@ -80,8 +80,8 @@ type Config[M statemachine.Machine] struct {
 	// Sweep is called for every machine, every SweepInterval.
 	Sweep         func(m M, now time.Time, out *statemachine.Effects)
 	SweepInterval time.Duration
-	// ClockTrusted reports whether a time may decide about deletions. Otherwise nothing is swept.
-	ClockTrusted func(time.Time) bool
+	// SweepTime turns the present time into the one that Sweep gets, which is never later. Zero: nothing is swept.
+	SweepTime func(now time.Time) time.Time
 
 	Acks            int16         // of Acknowledged writes
 	WriteTimeout    time.Duration // for them to be replicated

@@ -125,7 +125,10 @@ func (s *shard[M]) sweep() {
 	slices.Sort(ids)
 	for _, id := range ids {
 		_ = s.do(id, false, func(m M, found bool, now time.Time, out *statemachine.Effects) { // a closed shard needs no sweep
-			if trusted := s.host.config.ClockTrusted; found && (trusted == nil || trusted(now)) {
+			if sweepTime := s.host.config.SweepTime; sweepTime != nil {
+				now = sweepTime(now)
+			}
+			if found && !now.IsZero() {
 				s.host.config.Sweep(m, now, out)
 			}
 		})
