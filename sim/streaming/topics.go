@@ -68,7 +68,7 @@ func (w *world) growTopic() {
 	}
 	w.Trace("grow", "topic %s to %d partitions", disposable, count+1)
 	assignment.Partitions[int32(count)] = registry.Assignment{Replicas: w.replicasFor(w.topics + count)}
-	if err := reg.SetTopicAssignment(ctx, disposable, &assignment); err != nil {
+	if err := reg.AlterTopicAssignment(ctx, disposable, func(stored *registry.TopicAssignment) error { *stored = assignment; return nil }); err != nil {
 		panic(err)
 	}
 }

@@ -40,7 +40,6 @@ type Balancer struct {
 	Interval   time.Duration // between two plans while the brokers stay the same
 	Metadata   *metadata.Cache
 	Controller *controller.Controller
-	Registry   *registry.Registry
 	Peers      peers.Network
 	Logger     *slog.Logger
 
@@ -50,6 +49,7 @@ type Balancer struct {
 // term is what the balancer knows while one controller is in charge.
 type term struct {
 	epoch     cluster.ControllerEpoch
+	registry  *registry.Registry // of the present step
 	running   []cluster.BrokerID
 	downSince map[cluster.BrokerID]time.Time // of the brokers with offline replicas
 	due       time.Time                      // of the next plan
@@ -96,6 +96,7 @@ func (b *Balancer) step(ctx context.Context, now time.Time) error {
 	if b.epoch != b.Controller.Epoch() {
 		b.term = term{epoch: b.Controller.Epoch(), rate: -1}
 	}
+	b.registry = b.Controller.Registry().Synced()
 	settings := b.Settings()
 	if settings.Enabled {
 		b.noteBrokers(image, now)
@@ -200,7 +201,7 @@ func (b *Balancer) startMoves(ctx context.Context, image *metadata.Image, rate i
 	if err != nil {
 		return err
 	}
-	cordoned, err := b.Registry.Cordoned(ctx)
+	cordoned, err := b.registry.Cordoned(ctx)
 	if err != nil {
 		return err
 	}
@@ -242,7 +243,7 @@ func (b *Balancer) follow(ctx context.Context, rate int64) error {
 		return b.limit(ctx, nil, rate)
 	}
 	if len(b.begun) == 0 { // these may be the moves of an earlier plan or controller, or only those of an operator
-		limits, err := b.Registry.BalancerLimits(ctx)
+		limits, err := b.registry.BalancerLimits(ctx)
 		if b.unlimited = err == nil && len(limits) == 0; b.unlimited || err != nil {
 			return err
 		}

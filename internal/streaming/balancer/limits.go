@@ -22,7 +22,7 @@ const topicKind, brokerKind = "topics", "brokers"
 
 // limit replaces the balancer's limits by those for some moves. A move that stays is limited all the time.
 func (b *Balancer) limit(ctx context.Context, moves []balance.Move, rate int64) error {
-	listed, err := b.Registry.BalancerLimits(ctx)
+	listed, err := b.registry.BalancerLimits(ctx)
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (b *Balancer) limit(ctx context.Context, moves []balance.Move, rate int64) 
 	var wanted []registry.Limit
 	edits := map[entity]func(map[string]string){}
 	for of := range settings.own {
-		present, err := b.Registry.EntityConfig(ctx, of.kind, of.name)
+		present, err := b.registry.EntityConfig(ctx, of.kind, of.name)
 		if err != nil {
 			return err
 		}
@@ -66,15 +66,15 @@ func (b *Balancer) limit(ctx context.Context, moves []balance.Move, rate int64) 
 // change keeps both the old and the new limits listed while it makes the edits.
 func (b *Balancer) change(ctx context.Context, edits map[entity]func(map[string]string), listed, wanted []registry.Limit) error {
 	listed = slices.DeleteFunc(listed, func(limit registry.Limit) bool { return slices.Contains(wanted, limit) })
-	if err := b.Registry.SetBalancerLimits(ctx, slices.Concat(listed, wanted)); err != nil {
+	if err := b.registry.SetBalancerLimits(ctx, slices.Concat(listed, wanted)); err != nil {
 		return err
 	}
 	for of, edit := range edits {
-		if err := b.Registry.UpdateEntityConfig(ctx, of.kind, of.name, edit); err != nil {
+		if err := b.registry.UpdateEntityConfig(ctx, of.kind, of.name, edit); err != nil {
 			return err
 		}
 	}
-	return b.Registry.SetBalancerLimits(ctx, wanted)
+	return b.registry.SetBalancerLimits(ctx, wanted)
 }
 
 // limitSettings are the settings that limit some moves to a rate.
@@ -96,7 +96,7 @@ func (b *Balancer) settingsFor(ctx context.Context, moves []balance.Move, rate i
 	for _, id := range brokers {
 		s.own[entity{brokerKind, strconv.Itoa(int(id))}] = balance.Rates(rate)
 	}
-	s.defaults, err = b.Registry.BrokerConfig(ctx, cluster.NoBroker)
+	s.defaults, err = b.registry.BrokerConfig(ctx, cluster.NoBroker)
 	return s, err
 }
 

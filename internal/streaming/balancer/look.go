@@ -21,7 +21,7 @@ func (b *Balancer) look(ctx context.Context, image *metadata.Image) (*view, erro
 		return nil, err
 	}
 	v := &view{}
-	if v.cordoned, err = b.Registry.Cordoned(ctx); err != nil {
+	if v.cordoned, err = b.registry.Cordoned(ctx); err != nil {
 		return nil, err
 	}
 	disks := measure(ctx, b.Peers, image.Brokers())

@@ -43,7 +43,7 @@ func (b *Broker) startBalancing() {
 	b.background.Loop((&balancer.Balancer{
 		Settings: func() config.AutoBalance { return b.dynamic.Layers().Running().AutoBalance },
 		Interval: b.config.LeaderImbalanceCheckInterval,
-		Metadata: b.metadata, Controller: b.controller, Registry: b.registry, Peers: b.outside.Network, Logger: b.logger,
+		Metadata: b.metadata, Controller: b.controller, Peers: b.outside.Network, Logger: b.logger,
 	}).Run)
 	b.background.Loop((&leftover.Sweeper{
 		Self: b.id, Logs: b.logs, Metadata: b.metadata, Peers: b.outside.Network, Delete: b.replicas.DeleteLeftover, Resign: b.replicas.ResignLeftover, Logger: b.logger,

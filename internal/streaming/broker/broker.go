@@ -367,7 +367,7 @@ func (b *Broker) startTokens(ctx context.Context) error {
 	}
 	b.background.Loop(b.tokenChanges.Run)
 	b.background.Loop(func(ctx context.Context) {
-		b.tokens.Expire(ctx, b.controller.Active, &b.clock)
+		b.tokens.Expire(ctx, b.controller.Active, b.controller.Registry, &b.clock)
 	})
 	return b.tokens.LoadAll(ctx)
 }
@@ -379,7 +379,9 @@ func (b *Broker) startHandlers() {
 	creator := zkmode.NewAutoCreator(b.zk, b.sizes, orphaned, b.witness.Unresponsive, placer.Improve)
 	b.startTier(creator)
 	mode := api.Mode{
-		Store: zkmode.Store{Registry: b.registry}, Tokens: b.tokens, Senders: b.senders, Sizes: b.sizes, Layers: b.dynamic.Layers,
+		Store:           func() api.Store { return zkmode.Store{Registry: b.registry.Synced()} },
+		ControllerStore: func() api.Store { return zkmode.Store{Registry: b.controller.Registry().Synced()} },
+		Tokens:          b.tokens, Senders: b.senders, Sizes: b.sizes, Layers: b.dynamic.Layers,
 		Mixed:      zkmode.NewMixedCluster(b.zk),
 		AutoCreate: creator.Create, Advertises: b.wouldAdvertise,
 		NewTopicID: orphaned.NewTopicID, ImprovePlacement: placer.Improve,
@@ -518,6 +520,7 @@ func (b *Broker) startReplication() {
 		Logs:           b.logs,
 		Metadata:       b.metadata,
 		TopicConfig:    b.dynamic.TopicLog,
+		SyncEnsemble:   b.zk.Sync,
 		Peers:          b.peers,
 		OnDenied:       b.tryConnection,
 		ConfirmSession: b.session.Confirm,

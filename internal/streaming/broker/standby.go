@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/standby"
 )
 
@@ -15,7 +16,8 @@ func (b *Broker) loadStandby(ctx context.Context) (err error) {
 	b.standby, err = standby.New(ctx, standby.Config{
 		Broker: b.zk, ClusterID: b.ClusterID(), Dynamic: b.dynamic, Logs: b.logs, Replicas: b.replicas, Peers: b.outside.Network,
 		NewRunner: b.outside.NewRunner, Open: b.outside.OpenSource, Controls: b.speaksForCluster, Lacks: b.lacksCertificate,
-		SetFloor: func(floor cluster.LeaderEpoch) { b.controller.SetStandbyFloor(floor) },
+		Controlling: func() *registry.Registry { return b.controller.Registry() },
+		SetFloor:    func(floor cluster.LeaderEpoch) { b.controller.SetStandbyFloor(floor) },
 	})
 	return err
 }

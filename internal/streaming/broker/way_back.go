@@ -45,7 +45,7 @@ func (b *Broker) ownersOfRequestedTokens(ctx context.Context) (owners []string, 
 	if b.config.DelegationTokens.SecretKey == "" {
 		return nil, nil
 	}
-	tokens, err := b.registry.Tokens(ctx)
+	tokens, err := b.registry.Synced().Tokens(ctx)
 	for i := range tokens {
 		if tokens[i].Requester != tokens[i].Owner {
 			owners = append(owners, tokens[i].Owner.String())

@@ -83,7 +83,11 @@ func (c *Controller) Stop(ctx context.Context) error { return c.stop(ctx) }
 func (c *Controller) Active() bool { return c.active.Load() }
 
 // Epoch returns the epoch of this broker's last election, 0 if there was none.
-func (c *Controller) Epoch() cluster.ControllerEpoch { return cluster.ControllerEpoch(c.epoch.Load()) }
+func (c *Controller) Epoch() cluster.ControllerEpoch { return c.won.Load().Epoch }
+
+// Registry returns the registry for work that this broker does as the controller. Its writes fail once the term is over
+// that is the last one now.
+func (c *Controller) Registry() *registry.Registry { return c.config.Registry.Fenced(*c.won.Load()) }
 
 // OnZkEvent handles a watch event of the broker's ZooKeeper client. It does not block.
 func (c *Controller) OnZkEvent(event zkclient.Event) { c.onZkEvent(event) }

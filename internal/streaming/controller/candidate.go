@@ -107,14 +107,14 @@ func (c *Controller) beginTerm(ctx context.Context, fence registry.Fence, depose
 		Self: c.config.Self, Epoch: fence.Epoch, Listener: c.config.Listener,
 		Settings: settings, Health: *c.health.Load(), TopicID: c.topicID, StandbyFloor: cluster.LeaderEpoch(c.floor.Load()),
 	})
-	c.epoch.Store(int32(fence.Epoch))
+	c.won.Store(&fence)
 	c.active.Store(true)
 	c.logger.Info("controller elected", "controller", c.config.Self, "controllerEpoch", fence.Epoch)
 	if c.config.OnChange != nil {
 		c.config.OnChange(true, fence.Epoch)
 	}
 	c.runner.Do(func() { // elections must not wait for it
-		if err := c.config.Registry.SetupFeature(ctx); err != nil && ctx.Err() == nil {
+		if err := c.config.Registry.Fenced(fence).SetupFeature(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, registry.ErrControllerMoved) {
 			c.logger.Error("cannot create /feature", "error", err)
 		}
 	})

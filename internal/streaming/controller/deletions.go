@@ -175,7 +175,7 @@ func (d *deletions) finish(topics []*topic) {
 			registry.Op{Kind: registry.OpDeleteTree, Path: registry.TopicConfigPath(t.name)})
 	}
 	d.execute(append(trees, d.keepEpochs(topics)...), func(results []registry.OpResult) {
-		var marks []registry.Op
+		marks := []registry.Op{registry.NextTopicGeneration()}
 		for i, t := range topics {
 			if err := errors.Join(results[2*i].Err, results[2*i+1].Err); err != nil {
 				d.log(slog.LevelError, "cannot delete a topic's nodes", "topic", t.name, "error", err)

@@ -125,3 +125,15 @@ func TestAWaitingDeletionEndsAReassignment(t *testing.T) {
 		t.Error("old tools cannot begin another move")
 	}
 }
+
+// A change that was read before must not reach the next topic of this name.
+func TestDeletionBeginsANewGenerationOfTopics(t *testing.T) {
+	w, _ := threeBrokers(t)
+	before := w.nodes[registry.PathConfigTopics].version
+	w.create(registry.DeleteTopicPath("t"), nil)
+	w.step(deletionsAsked{})
+	w.answer(func(cluster.BrokerID) bool { return true })
+	if w.nodes[registry.TopicPath("t")] != nil || w.nodes[registry.PathConfigTopics].version == before {
+		t.Errorf("the topic is %v, the generation %d", w.nodes[registry.TopicPath("t")], before)
+	}
+}

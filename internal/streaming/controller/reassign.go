@@ -80,9 +80,8 @@ func (r *reassignments) start(moves []move, done func()) {
 		m.p.assignment = m.p.reassigned(m.target)
 		topics[m.p.topic] = true
 	}
-	writes := r.topicWrites(topics)
-	r.execute(writes, func(results []registry.OpResult) {
-		moves = r.undoTooLarge(moves, writes, results)
+	r.writeTopics(topics, func(failed map[*topic]error) {
+		moves = r.undoTooLarge(moves, failed)
 		parts, dropped := make([]*partition, len(moves)), map[*partition][]cluster.BrokerID{}
 		var waiting []*partition
 		for i, m := range moves {
@@ -126,16 +125,10 @@ func (p *partition) unassigned(replicas []cluster.BrokerID) []cluster.BrokerID {
 
 // undoTooLarge reverts and refuses the moves of topics whose znodes were too large for the
 // ensemble. During a reassignment they list both old and new replicas.
-func (r *reassignments) undoTooLarge(moves []move, writes []registry.Op, results []registry.OpResult) []move {
-	failed := map[string]error{}
-	for i := range results {
-		if errors.Is(results[i].Err, registry.ErrTooLarge) {
-			failed[writes[i].Path] = results[i].Err
-		}
-	}
+func (r *reassignments) undoTooLarge(moves []move, failed map[*topic]error) []move {
 	return slices.DeleteFunc(moves, func(m move) bool {
-		err := failed[registry.TopicPath(m.p.tp.Topic)]
-		if err == nil {
+		err := failed[m.p.topic]
+		if !errors.Is(err, registry.ErrTooLarge) {
 			return false
 		}
 		m.p.assignment = m.before
@@ -145,19 +138,6 @@ func (r *reassignments) undoTooLarge(moves []move, writes []registry.Op, results
 		}
 		return true
 	})
-}
-
-func (r *reassignments) topicWrites(topics map[*topic]bool) []registry.Op {
-	var ops []registry.Op
-	for _, name := range r.topicNames() {
-		if t := r.topics[name]; topics[t] {
-			document := t.assignmentDocument()
-			ops = append(ops, registry.Op{
-				Kind: registry.OpSet, Path: registry.TopicPath(name), Data: registry.EncodeTopic(&document), Version: registry.AnyVersion,
-			})
-		}
-	}
-	return ops
 }
 
 func inSync(p *partition) bool {
@@ -284,10 +264,7 @@ func (r *reassignments) end(parts []*partition, done func()) {
 			done()
 			return
 		}
-		ops := append(r.topicWrites(topics), r.zkMoveWrites()...)
-		r.executeIgnoring(ops, func() {
-			done()
-		})
+		r.writeTopics(topics, func(map[*topic]error) { r.executeIgnoring(r.zkMoveWrites(), done) })
 	})
 }
 

@@ -33,8 +33,8 @@ type Controller struct {
 	config   Config
 	logger   *slog.Logger
 	active   atomic.Bool
-	epoch    atomic.Int32
-	observed atomic.Int32 // see ObservedEpoch
+	won      atomic.Pointer[registry.Fence] // in the last election; before the first, one that no election gives
+	observed atomic.Int32                   // see ObservedEpoch
 	// unclean is the current value of Settings.UncleanLeaderElection.
 	unclean atomic.Bool
 	floor   atomic.Int32                   // see SetStandbyFloor
@@ -108,6 +108,7 @@ func newController(config Config) *Controller {
 	if c.runner == nil {
 		c.runner = background.New()
 	}
+	c.won.Store(new(registry.Fence))
 	c.health.Store(new(health.Summary))
 	c.absences.byID = map[cluster.BrokerID]*absence{}
 	c.unclean.Store(config.Settings.UncleanLeaderElection)

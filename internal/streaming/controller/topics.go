@@ -1,8 +1,11 @@
 package controller
 
 import (
+	"errors"
 	"log/slog"
+	"maps"
 	"slices"
+	"strings"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
@@ -77,19 +80,48 @@ func (n *topicNodes) decode(name string, result *registry.OpResult) *topic {
 // addIDs gives an id to topics that have none. They are from before protocol 2.8, or a tool of that time
 // has written them.
 func (n *topicNodes) addIDs(names []string, then func()) {
-	var ops []registry.Op
+	named := map[*topic]bool{}
 	for _, name := range names {
-		t := n.topics[name]
-		if t == nil || !t.id.IsZero() {
-			continue
+		if t := n.topics[name]; t != nil && t.id.IsZero() {
+			n.setTopicID(t, n.idOf(name))
+			named[t] = true
 		}
-		n.setTopicID(t, n.idOf(name))
-		document := t.assignmentDocument()
-		ops = append(ops, registry.Op{
-			Kind: registry.OpSet, Path: registry.TopicPath(name), Data: registry.EncodeTopic(&document), Version: registry.AnyVersion,
-		})
 	}
-	n.executeIgnoring(ops, then)
+	n.writeTopics(named, func(map[*topic]error) { then() })
+}
+
+// writeTopics stores the model's assignments of topics, and passes on the errors. It keeps the partitions that were
+// added to a znode since the controller has read it: their watch event is still on its way.
+func (s shared) writeTopics(topics map[*topic]bool, then func(failed map[*topic]error)) {
+	sorted := slices.SortedFunc(maps.Keys(topics), func(a, b *topic) int { return strings.Compare(a.name, b.name) })
+	reads := make([]registry.Op, len(sorted))
+	for i, t := range sorted {
+		reads[i] = registry.Op{Kind: registry.OpGet, Path: registry.TopicPath(t.name)}
+	}
+	s.execute(reads, func(found []registry.OpResult) {
+		writes := make([]registry.Op, len(sorted))
+		for i, t := range sorted {
+			document := t.assignmentDocument()
+			stored, _ := registry.DecodeTopic(t.name, found[i].Data) // an unreadable one is replaced
+			for number, assignment := range stored.Partitions {
+				if t.partition(number) == nil {
+					document.Partitions[number] = assignment
+				}
+			}
+			writes[i] = registry.Op{Kind: registry.OpSet, Path: reads[i].Path, Data: registry.EncodeTopic(&document), Version: found[i].Version}
+		}
+		s.execute(writes, func(results []registry.OpResult) {
+			if slices.ContainsFunc(results, func(result registry.OpResult) bool { return errors.Is(result.Err, registry.ErrBadVersion) }) {
+				s.writeTopics(topics, then)
+				return
+			}
+			failed := map[*topic]error{}
+			for i, t := range sorted {
+				failed[t] = results[i].Err
+			}
+			then(failed)
+		})
+	})
 }
 
 // read creates the partitions that were added to a topic's znode. It ignores changes of existing

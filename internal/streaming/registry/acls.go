@@ -5,10 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -22,12 +21,13 @@ import (
 // their changes in different formats (ZkData: ZkAclStore, LiteralAclChangeStore,
 // ExtendedAclChangeStore).
 const (
+	pathACLs               = "/kafka-acl" // also the generation of all ACLs; see change
 	pathACLChanges         = "/kafka-acl-changes"
 	pathExtendedACLChanges = "/kafka-acl-extended-changes"
 	aclChangePrefix        = "/acl_changes_"
 )
 
-var aclRoots = map[acl.PatternType]string{acl.Literal: "/kafka-acl", acl.Prefixed: "/kafka-acl-extended/prefixed"}
+var aclRoots = map[acl.PatternType]string{acl.Literal: pathACLs, acl.Prefixed: "/kafka-acl-extended/prefixed"}
 
 // The names of resource kinds and operations in znodes.
 var (
@@ -126,7 +126,7 @@ func decodeACLEntry(text []byte) acl.Entry {
 // EnsureACLPaths creates the parent znodes of ACLs, if they are missing. Those for users come with their first list:
 // Kafka 1.1's broker and kafka-acls fail at a kind that they do not know.
 func (r *Registry) EnsureACLPaths(ctx context.Context) error {
-	paths := []string{"/kafka-acl", "/kafka-acl-extended", "/kafka-acl-extended/prefixed", pathACLChanges, pathExtendedACLChanges}
+	paths := []string{pathACLs, "/kafka-acl-extended", "/kafka-acl-extended/prefixed", pathACLChanges, pathExtendedACLChanges}
 	for _, root := range aclRoots {
 		for kind, name := range aclKinds {
 			if kind != access.UserKind {
@@ -134,6 +134,7 @@ func (r *Registry) EnsureACLPaths(ctx context.Context) error {
 			}
 		}
 	}
+	slices.Sort(paths) // parents stay first
 	return r.ensure(ctx, paths)
 }
 
@@ -149,8 +150,8 @@ func (r *Registry) ACLs(ctx context.Context) ([]acl.Binding, error) {
 	}
 	var patterns []acl.Pattern
 	var lists, reads []Op
-	for kind := range aclKinds {
-		for patternType := range aclRoots {
+	for _, kind := range slices.Sorted(maps.Keys(aclKinds)) {
+		for _, patternType := range slices.Sorted(maps.Keys(aclRoots)) {
 			patterns = append(patterns, acl.Pattern{Type: patternType, Kind: kind})
 			lists = append(lists, Op{Kind: OpChildren, Path: strings.TrimSuffix(aclPath(acl.Pattern{Type: patternType, Kind: kind}), "/")})
 		}
@@ -191,102 +192,53 @@ func IsACLChange(event zkclient.Event) bool {
 	return event.Path == pathACLChanges || event.Path == pathExtendedACLChanges
 }
 
-const aclAttempts = 10
-
-// ChangeACL replaces a pattern's entries with the result of change, and notifies all brokers. If
-// another broker writes the entries in the meantime, ChangeACL reads them and calls change again. A
+// ChangeACL replaces a pattern's entries with the result of edit, and notifies all brokers. If
+// another broker writes the entries in the meantime, ChangeACL reads them and calls edit again. A
 // pattern whose name cannot be that of a znode is refused.
-func (r *Registry) ChangeACL(ctx context.Context, pattern acl.Pattern, change func([]acl.Entry) []acl.Entry) error {
+func (r *Registry) ChangeACL(ctx context.Context, pattern acl.Pattern, edit func([]acl.Entry) []acl.Entry) error {
 	if strings.Contains(pattern.Name, "/") {
 		return refusal.New(kerr.InvalidRequest, "The name of a resource with access control lists cannot have a slash")
 	}
 	path := aclPath(pattern)
-	for range aclAttempts {
-		done, err := r.tryACL(ctx, path, change)
-		if err != nil {
-			return err
+	return r.apply(ctx, &change{path: path, generation: pathACLs, notification: aclNotification(pattern), edit: func(read *OpResult) (content, error) {
+		var entries []acl.Entry
+		var unreadable error
+		if read.Err == nil {
+			entries, unreadable = decodeACL(path, read.Data)
 		}
-		if done {
-			return r.announceACL(ctx, pattern)
+		next := edit(slices.Clone(entries))
+		switch {
+		case len(next) > 0 && slices.Equal(next, entries):
+			return content{data: read.Data}, nil
+		case len(next) > 0 && unreadable != nil: // nothing can be added to such a document, but it can be deleted
+			return content{}, unreadable
 		}
-		if err := r.pause(ctx, 100*time.Millisecond+rand.N(50*time.Millisecond)); err != nil {
-			return err
-		}
-	}
-	return fmt.Errorf("change %s: other brokers changed it %d times in between", path, aclAttempts)
+		data, err := encodeACL(next)
+		return content{data, len(next) == 0}, err
+	}})
 }
 
-// tryACL makes one attempt. done is false if another broker has written the entries in the
-// meantime, or if the parent znode was missing.
-func (r *Registry) tryACL(ctx context.Context, path string, change func([]acl.Entry) []acl.Entry) (done bool, err error) {
-	read := r.Execute(ctx, nil, []Op{{Kind: OpGet, Path: path}})[0]
-	exists := !errors.Is(read.Err, ErrNoNode)
-	if read.Err != nil && exists {
-		return false, fmt.Errorf("read %s: %w", path, read.Err)
+// VoidPendingACLs makes the changes of ACLs fail that are still on their way to the ensemble. A deletion by a filter
+// begins with it: a grant whose sender has given up must not arrive after the filter has found nothing.
+func (r *Registry) VoidPendingACLs(ctx context.Context) error {
+	if err := r.do(ctx, nextGeneration(pathACLs)).Err; err != nil {
+		return fmt.Errorf("write %s: %w", pathACLs, err)
 	}
-	var entries []acl.Entry
-	if exists {
-		entries, err = decodeACL(path, read.Data)
-	}
-	next := change(slices.Clone(entries))
-	if slices.Equal(next, entries) {
-		return true, nil
-	}
-	if err != nil && len(next) > 0 {
-		return false, err // nothing can be added to an unreadable document, but it can be deleted
-	}
-	data, err := encodeACL(next)
-	if err != nil {
-		return false, err
-	}
-	op := Op{Kind: OpSet, Path: path, Data: data, Version: read.Version}
-	switch {
-	case !exists:
-		op = Op{Kind: OpCreate, Path: path, Data: data}
-	case len(next) == 0:
-		op = Op{Kind: OpDelete, Path: path, Version: read.Version}
-	}
-	written := r.Execute(ctx, nil, []Op{op})[0]
-	if op.Kind == OpDelete && errors.Is(written.Err, ErrNotEmpty) { // another program has created a znode below it
-		if op.Data, err = encodeACL(nil); err != nil {
-			return false, err
-		}
-		op.Kind = OpSet
-		written = r.Execute(ctx, nil, []Op{op})[0]
-	}
-	if op.Kind == OpCreate && errors.Is(written.Err, ErrNoNode) {
-		return false, r.ensure(ctx, []string{path[:strings.LastIndexByte(path, '/')]})
-	}
-	if errors.Is(written.Err, ErrBadVersion) || errors.Is(written.Err, ErrNodeExists) || errors.Is(written.Err, ErrNoNode) {
-		return false, nil
-	}
-	if written.Err != nil {
-		return false, writeError(path, written.Err)
-	}
-	return true, nil
+	return nil
 }
 
-func (r *Registry) announceACL(ctx context.Context, pattern acl.Pattern) error {
+func aclNotification(pattern acl.Pattern) zkclient.Op {
 	kind := strings.ToUpper(aclKinds[pattern.Kind])
 	if pattern.Kind == access.TransactionalIDKind {
 		kind = "TRANSACTIONAL_ID"
 	}
-	path, data := pathACLChanges+aclChangePrefix, []byte(kind+":"+pattern.Name)
-	if pattern.Type == acl.Prefixed {
-		note := struct {
-			Version int    `json:"version"`
-			Kind    string `json:"resourceType"`
-			Name    string `json:"name"`
-			Type    string `json:"patternType"`
-		}{1, kind, pattern.Name, "PREFIXED"}
-		var err error
-		if data, err = json.Marshal(note); err != nil {
-			return err
-		}
-		path = pathExtendedACLChanges + aclChangePrefix
+	if pattern.Type != acl.Prefixed {
+		return zkclient.CreateSequential(pathACLChanges+aclChangePrefix, []byte(kind+":"+pattern.Name))
 	}
-	if result := r.do(ctx, zkclient.CreateSequential(path, data)); result.Err != nil {
-		return fmt.Errorf("announce the change of an ACL: %w", result.Err)
-	}
-	return nil
+	return zkclient.CreateSequential(pathExtendedACLChanges+aclChangePrefix, mustMarshal(struct {
+		Version int    `json:"version"`
+		Kind    string `json:"resourceType"`
+		Name    string `json:"name"`
+		Type    string `json:"patternType"`
+	}{1, kind, pattern.Name, "PREFIXED"}))
 }

@@ -5,23 +5,36 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/cluster"
 )
 
-// TopicConfig returns a topic's configuration, an empty map if it has none. A broker can learn of a new topic from the
-// controller before its member of the ensemble has it. No notification would correct a stale read of that configuration.
+// TopicConfig returns a topic's configuration, an empty map if it has none.
 func (r *Registry) TopicConfig(ctx context.Context, topic string) (map[string]string, error) {
-	path := TopicConfigPath(topic)
-	read := r.latest(ctx, path)
-	return configOf(path, &OpResult{Data: read.Data, Err: read.Err})
+	return r.EntityConfig(ctx, configTypeTopics, topic)
+}
+
+// TopicConfigs reads the configurations of topics in one batch. The result is TopicConfig, without a wait for these.
+func (r *Registry) TopicConfigs(ctx context.Context, topics []string) func(topic string) (map[string]string, error) {
+	ops, at := make([]Op, len(topics)), make(map[string]int, len(topics))
+	for i, topic := range topics {
+		ops[i], at[topic] = Op{Kind: OpGet, Path: TopicConfigPath(topic)}, i
+	}
+	results := r.Execute(ctx, nil, ops)
+	return func(topic string) (map[string]string, error) {
+		if i, read := at[topic]; read {
+			return configOf(ops[i].Path, &results[i])
+		}
+		return r.TopicConfig(ctx, topic)
+	}
 }
 
 // BrokerConfig returns a broker's dynamic configuration, or the cluster-wide default for NoBroker.
@@ -83,42 +96,56 @@ func (r *Registry) AlterEntityConfig(ctx context.Context, kind, entity string, v
 // UpdateEntityConfig is like AlterEntityConfig for the cluster's own changes, and needs no controller.
 // A topic that is gone gets no configuration.
 func (r *Registry) UpdateEntityConfig(ctx context.Context, kind, entity string, edit func(map[string]string)) error {
-	return r.changeConfig(ctx, kind, entity, false, func(config map[string]string) (map[string]string, error) {
+	err := r.changeConfig(ctx, kind, entity, false, func(config map[string]string) (map[string]string, error) {
 		edit(config)
 		return config, nil
 	})
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return nil
+	}
+	return err
 }
 
-// changeConfig edits a configuration, and notifies all brokers. Unlike Kafka, it never undoes a
-// concurrent change: it writes only over the version that edit has seen.
+// changeConfig edits a configuration, and notifies all brokers. Unlike Kafka, it never undoes a concurrent change. The
+// znodes of clients, users and addresses without configuration are deleted, except that of a user who has clients.
 func (r *Registry) changeConfig(ctx context.Context, kind, entity string, forClient bool, edit ConfigEdit) error {
-	var next map[string]string
-	for path, again := ConfigPath(kind, entity), false; ; again = true {
-		read := r.Execute(ctx, nil, []Op{{Kind: OpGet, Path: path}})[0]
-		current, err := configOf(path, &read)
-		if topicGone := read.Err != nil && kind == configTypeTopics; err != nil || topicGone && !forClient {
-			return err
-		}
-		// A write that is repeated after a lost connection conflicts with itself.
-		if again && maps.Equal(current, next) {
-			return r.announceConfig(ctx, kind, entity)
-		}
-		if next, err = edit(current); err != nil {
-			return err
-		}
-		var guard []zkclient.Op
-		if forClient {
-			if guard, err = r.configGuard(ctx); err != nil {
-				return fmt.Errorf("write the configuration of %s %s: %w", kind, entity, err)
+	path, unneeded := ConfigPath(kind, entity), false
+	err := r.apply(ctx, &change{
+		path: path, generation: PathConfig + "/" + kind,
+		notification: zkclient.CreateSequential(PathConfigChangePrefix, encodeConfigChange(kind+"/"+entity)),
+		conditions:   func() ([]zkclient.Op, error) { return r.configConditions(ctx, kind, entity, forClient) },
+		edit: func(read *OpResult) (content, error) {
+			config, err := configOf(path, read)
+			if err == nil {
+				config, err = edit(config)
 			}
-		}
-		switch err := r.replaceConfig(ctx, guard, kind, entity, &read, next); {
-		case err == nil:
-			return r.announceConfig(ctx, kind, entity)
-		case !errors.Is(err, ErrBadVersion) && !errors.Is(err, ErrNodeExists) && !errors.Is(err, ErrNoNode):
-			return writeError(path, err)
+			unneeded = len(config) == 0 && manyEntities[kind]
+			return content{EncodeConfig(config), unneeded}, err
+		},
+	})
+	if err == nil && unneeded {
+		r.deleteEmptyParents(ctx, kind, entity)
+	}
+	return err
+}
+
+// configConditions returns the checks that a change of a configuration depends on.
+func (r *Registry) configConditions(ctx context.Context, kind, entity string, forClient bool) (checks []zkclient.Op, err error) {
+	if forClient {
+		if checks, err = r.configGuard(ctx); err != nil {
+			return nil, fmt.Errorf("write the configuration of %s %s: %w", kind, entity, err)
 		}
 	}
+	if kind != configTypeTopics {
+		return checks, nil
+	}
+	switch err := r.do(ctx, zkclient.Exists(TopicPath(entity), false)).Err; {
+	case errors.Is(err, ErrNoNode):
+		return nil, noTopic(entity)
+	case err != nil:
+		return nil, fmt.Errorf("read %s: %w", TopicPath(entity), err)
+	}
+	return append(checks, zkclient.Check(TopicPath(entity), AnyVersion)), nil
 }
 
 // configGuard returns a check that fails if a controller in KRaft mode takes over.
@@ -132,31 +159,6 @@ func (r *Registry) configGuard(ctx context.Context) ([]zkclient.Op, error) {
 		err = errors.New("the controller is in KRaft mode")
 	}
 	return []zkclient.Op{zkclient.Check(PathController, version)}, err
-}
-
-// replaceConfig writes a configuration if its znode is still as it was read. The znodes of clients,
-// users and addresses without configuration are deleted, except that of a user who has clients.
-func (r *Registry) replaceConfig(ctx context.Context, guard []zkclient.Op, kind, entity string, read *OpResult, config map[string]string) error {
-	write := func(op zkclient.Op) error { return r.do(ctx, zkclient.Multi(append(guard, op)...)).Err }
-	path, unneeded := ConfigPath(kind, entity), len(config) == 0 && manyEntities[kind]
-	switch {
-	case read.Err != nil && unneeded:
-		return nil
-	case read.Err != nil:
-		return r.createRecursive(ctx, path, EncodeConfig(config))
-	case unneeded && write(zkclient.Delete(path, read.Version)) == nil:
-		r.deleteEmptyParents(ctx, kind, entity)
-		return nil
-	}
-	return write(zkclient.SetData(path, EncodeConfig(config), read.Version))
-}
-
-func (r *Registry) announceConfig(ctx context.Context, kind, entity string) error {
-	note := r.do(ctx, zkclient.CreateSequential(PathConfigChangePrefix, encodeConfigChange(kind+"/"+entity)))
-	if note.Err != nil {
-		return fmt.Errorf("announce the change of %s: %w", ConfigPath(kind, entity), note.Err)
-	}
-	return nil
 }
 
 // Changes follows the notifications below one znode, which name the entities that have changed.
@@ -205,12 +207,7 @@ func (c *Changes) scanSoon() {
 // when ctx ends.
 func (c *Changes) Run(ctx context.Context) {
 	c.scanSoon()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-c.wake.Ready():
-		}
+	for c.registry.Runner.Wait(ctx, time.Time{}, c.wake.Ready()) {
 		if err := c.scan(ctx); err != nil && ctx.Err() == nil {
 			c.logger.Warn("cannot read configuration changes", "error", err)
 			if c.registry.pause(ctx, time.Second) == nil {
@@ -238,7 +235,7 @@ func (c *Changes) scan(ctx context.Context) error {
 		switch {
 		case !known:
 			reads = append(reads, Op{Kind: OpGet, Path: path})
-		case time.Now().UnixMilli()-at > configNotificationLimit:
+		case c.registry.Runner.Now().UnixMilli()-at > configNotificationLimit:
 			old = append(old, Op{Kind: OpDelete, Path: path, Version: AnyVersion})
 		default:
 			created[name] = at

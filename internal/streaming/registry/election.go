@@ -179,7 +179,7 @@ func (r *Registry) ReleaseController(ctx context.Context, self cluster.BrokerID)
 }
 
 // SetupFeature writes /feature as a controller with protocol 3.3 or later does, and keeps the
-// finalized features. As in Kafka, the write is not fenced.
+// finalized features.
 func (r *Registry) SetupFeature(ctx context.Context) error {
 	for {
 		result := r.do(ctx, zkclient.GetData(PathFeature, false))

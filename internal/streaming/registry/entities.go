@@ -101,8 +101,10 @@ func (r *Registry) deleteEmptyParents(ctx context.Context, kind, entity string) 
 	}
 	r.do(ctx, zkclient.Delete(ConfigPath(kind, user+"/"+Clients), AnyVersion)) // fails if there are others
 	path := ConfigPath(kind, user)
-	found := r.do(ctx, zkclient.GetData(path, false))
-	if config, err := DecodeConfig(path, found.Data); found.Err == nil && err == nil && len(config) == 0 {
-		r.do(ctx, zkclient.Delete(path, found.Stat.Version))
-	}
+	_ = r.apply(ctx, &change{path: path, generation: PathConfig + "/" + kind, edit: func(read *OpResult) (content, error) { // an empty one does no harm
+		if config, err := configOf(path, read); err != nil || len(config) > 0 {
+			return content{}, ErrNotEmpty
+		}
+		return content{EncodeConfig(nil), true}, nil
+	}})
 }

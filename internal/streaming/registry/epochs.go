@@ -36,8 +36,8 @@ func (r *Registry) LatestControllerEpoch(ctx context.Context) (cluster.Controlle
 	return decodeControllerEpoch(result.Data)
 }
 
-// latest reads a znode with all writes that had succeeded before the call. Without sync, a member
-// of the ensemble may answer that lacks the last ones.
+// latest is Synced for a request that reads one znode and must not wait in line, as in a failover. It takes one
+// round trip to the member.
 func (r *Registry) latest(ctx context.Context, path string) zkclient.Result {
 	for {
 		results := r.store.Load().DoAll(ctx, []zkclient.Op{zkclient.Sync(path), zkclient.GetData(path, false)})

@@ -108,10 +108,7 @@ func (r *Registry) States(ctx context.Context, partitions []cluster.TopicPartiti
 
 // PresentStates is States with a result that is no older than the call.
 func (r *Registry) PresentStates(ctx context.Context, partitions []cluster.TopicPartition) ([]journal.State, error) {
-	if err := r.Sync(ctx, PathTopics); err != nil {
-		return nil, err
-	}
-	return r.States(ctx, partitions)
+	return r.Synced().States(ctx, partitions)
 }
 
 // Overview reads the state of the cluster and the journal. The reads are not atomic: the result may

@@ -124,7 +124,7 @@ func (r *Registry) AddressClients(ctx context.Context, a journal.ServiceAddress)
 
 // PresentHealth returns a view that is no older than the call.
 func (r *Registry) PresentHealth(ctx context.Context) (*health.View, error) {
-	if err := r.Sync(ctx, PathBrokerIDs); err != nil {
+	if err := r.Sync(ctx); err != nil {
 		return nil, err
 	}
 	reports, err := r.Silences(ctx, false)

@@ -106,9 +106,9 @@ func (r *Registry) createOrUpdate(ctx context.Context, path string, change func(
 	}
 }
 
-// DeletedEpochs returns the latest content of PathDeletedEpochs.
+// DeletedEpochs returns the content of PathDeletedEpochs.
 func (r *Registry) DeletedEpochs(ctx context.Context) (DeletedEpochs, error) {
-	read := r.latest(ctx, PathDeletedEpochs)
+	read := r.do(ctx, zkclient.GetData(PathDeletedEpochs, false))
 	if read.Err != nil && !errors.Is(read.Err, ErrNoNode) {
 		return nil, fmt.Errorf("read %s: %w", PathDeletedEpochs, read.Err)
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -37,7 +36,7 @@ var (
 	// ErrBeingDeleted: an earlier topic of this name is still marked for deletion.
 	ErrBeingDeleted = errors.New("the topic of this name is being deleted")
 	// ErrControllerMoved: a fenced write has failed because another controller has been elected.
-	ErrControllerMoved = errors.New("another controller has been elected")
+	ErrControllerMoved = refusal.New(kerr.NotController, "another controller has been elected")
 	// ErrNoController: a change of configuration needs an active controller, on whose znode it
 	// depends.
 	ErrNoController = errors.New("no active controller")
@@ -106,7 +105,9 @@ type OpResult struct {
 
 // Registry reads and writes cluster state. Its methods may be called concurrently.
 type Registry struct {
-	store  atomic.Pointer[storeBox] // replaced after the session has expired
+	*session
+	synced *atomic.Bool // nil unless this is a view from Synced
+	fence  *Fence       // nil unless this is a view from Fenced
 	logger *slog.Logger
 	// RequestBytesMax is the ensemble's jute.maxbuffer. The registry refuses larger requests. The
 	// ensemble would close the connection, and the registry would repeat the request until its
@@ -116,6 +117,15 @@ type Registry struct {
 	Runner background.Runner
 }
 
+// session is the state that a registry shares with its views.
+type session struct {
+	store      atomic.Pointer[storeBox] // replaced after the session has expired
+	syncing    *background.Turn         // is held during a sync, and guards syncsDone
+	syncsBegun atomic.Uint64
+	syncsDone  uint64           // the number of the last one that has succeeded
+	contending *background.Turn // is held by a change that has met a conflict
+}
+
 type storeBox struct{ Store }
 
 // New returns a registry that uses a connected client.
@@ -123,7 +133,10 @@ func New(store Store, logger *slog.Logger) *Registry {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
-	r := &Registry{logger: logger, RequestBytesMax: jute.DefaultMaxBuffer, Runner: background.New()}
+	r := &Registry{
+		session: &session{syncing: background.NewTurn(), contending: background.NewTurn()},
+		logger:  logger, RequestBytesMax: jute.DefaultMaxBuffer, Runner: background.New(),
+	}
 	r.Attach(store)
 	return r
 }
@@ -136,6 +149,9 @@ func (r *Registry) Attach(store Store) { r.store.Store(&storeBox{store}) }
 // writes fail with ErrControllerMoved if another controller has been elected. If the connection is
 // lost, Execute repeats the operations without a response until ctx ends.
 func (r *Registry) Execute(ctx context.Context, fence *Fence, ops []Op) []OpResult {
+	if fence != nil {
+		r = r.Fenced(*fence)
+	}
 	raw := make([]zkclient.Op, 0, len(ops))
 	at := make([]int, 0, len(ops)) // raw[i] is for ops[at[i]]
 	var trees []int
@@ -144,17 +160,13 @@ func (r *Registry) Execute(ctx context.Context, fence *Fence, ops []Op) []OpResu
 			trees = append(trees, i)
 			continue
 		}
-		request := ops[i].request()
-		if fence != nil && ops[i].IsWrite() {
-			request = zkclient.Multi(zkclient.Check(PathControllerEpoch, fence.Version), request)
-		}
-		raw, at = append(raw, request), append(at, i)
+		raw, at = append(raw, ops[i].request()), append(at, i)
 	}
 	out := make([]OpResult, len(ops))
 	if len(raw) > 0 {
 		replies := r.doAll(ctx, raw)
 		for i := range replies {
-			out[at[i]] = toResult(&replies[i], raw[i].Code == jute.OpMulti)
+			out[at[i]] = toResult(&replies[i])
 		}
 	}
 	if len(trees) > 0 {
@@ -187,31 +199,13 @@ func (op *Op) request() zkclient.Op {
 	panic(fmt.Sprintf("registry: operation kind %d on %s", op.Kind, op.Path))
 }
 
-func toResult(reply *zkclient.Result, fenced bool) OpResult {
+func toResult(reply *zkclient.Result) OpResult {
 	out := OpResult{Err: reply.Err}
-	if fenced {
-		if len(reply.Results) == 2 {
-			if reply.Err != nil && failedCheck(reply.Results[0].Err) {
-				out.Err = ErrControllerMoved
-				return out
-			}
-			reply = &reply.Results[1]
-		}
-		if out.Err != nil {
-			return out
-		}
-	}
 	out.Data, out.Children = reply.Data, reply.Children
 	out.Version, out.Czxid, out.Mzxid = reply.Stat.Version, int64(reply.Stat.Czxid), int64(reply.Stat.Mzxid)
 	out.CtimeMs, out.MtimeMs, out.Owner = reply.Stat.Ctime, reply.Stat.Mtime, int64(reply.Stat.EphemeralOwner)
 	slices.Sort(out.Children)
 	return out
-}
-
-// failedCheck reports whether this operation made its transaction fail. The others have no error,
-// or RUNTIMEINCONSISTENCY.
-func failedCheck(err error) bool {
-	return errors.Is(err, ErrBadVersion) || errors.Is(err, ErrNoNode)
 }
 
 // doAll repeats the operations whose connection was lost, until ctx ends. This is no busy loop:
@@ -221,6 +215,9 @@ func (r *Registry) doAll(ctx context.Context, ops []zkclient.Op) []zkclient.Resu
 	results := make([]zkclient.Result, len(ops))
 	waiting := make([]int, 0, len(ops)) // operations without a response
 	for i := range ops {
+		if err := r.syncBefore(ctx, &ops[i]); err != nil {
+			return slices.Repeat([]zkclient.Result{{Err: err}}, len(ops))
+		}
 		if results[i].Err = r.checkSize(&ops[i]); results[i].Err == nil {
 			waiting = append(waiting, i)
 		}
@@ -228,11 +225,11 @@ func (r *Registry) doAll(ctx context.Context, ops []zkclient.Op) []zkclient.Resu
 	for len(waiting) > 0 {
 		sending := make([]zkclient.Op, len(waiting))
 		for i, index := range waiting {
-			sending[i] = ops[index]
+			sending[i] = r.withFence(ops[index])
 		}
 		var lost []int
 		for i, result := range store.DoAll(ctx, sending) {
-			results[waiting[i]] = result
+			results[waiting[i]] = r.withoutFence(&ops[waiting[i]], result)
 			if errors.Is(result.Err, zkclient.ErrConnectionLoss) && ctx.Err() == nil {
 				lost = append(lost, waiting[i])
 			}
@@ -242,28 +239,33 @@ func (r *Registry) doAll(ctx context.Context, ops []zkclient.Op) []zkclient.Resu
 	return results
 }
 
-// Sync returns when later reads see all writes that had succeeded before the call.
-func (r *Registry) Sync(ctx context.Context, path string) error {
-	if err := r.do(ctx, zkclient.Sync(path)).Err; err != nil {
-		return fmt.Errorf("sync %s: %w", path, err)
-	}
-	return nil
-}
-
+// do is doAll for one operation.
 func (r *Registry) do(ctx context.Context, op zkclient.Op) zkclient.Result {
-	if err := r.checkSize(&op); err != nil {
-		return zkclient.Result{Err: err}
-	}
 	for {
-		result := r.store.Load().Do(ctx, op)
+		result := r.doOnce(ctx, op)
 		if !errors.Is(result.Err, zkclient.ErrConnectionLoss) || ctx.Err() != nil {
 			return result
 		}
 	}
 }
 
+// doOnce does not repeat an operation whose connection was lost.
+func (r *Registry) doOnce(ctx context.Context, op zkclient.Op) zkclient.Result {
+	if err := r.checkSize(&op); err != nil {
+		return zkclient.Result{Err: err}
+	}
+	if err := r.syncBefore(ctx, &op); err != nil {
+		return zkclient.Result{Err: err}
+	}
+	return r.withoutFence(&op, r.store.Load().Do(ctx, r.withFence(op)))
+}
+
 func (r *Registry) checkSize(op *zkclient.Op) error {
-	if size := requestBytes(op); size > r.RequestBytesMax {
+	size := requestBytes(op)
+	if r.fence != nil {
+		size += 2*opOverhead + len(PathControllerEpoch)
+	}
+	if size > r.RequestBytesMax {
 		return refusal.Wrap(kerr.PolicyViolation,
 			fmt.Errorf("%w: the request has %d bytes, and the ensemble takes %d (its jute.maxbuffer, which understudy.zookeeper.request.max.bytes must repeat)",
 				ErrTooLarge, size, r.RequestBytesMax))
@@ -280,10 +282,12 @@ func writeError(path string, err error) error {
 	return fmt.Errorf("write %s: %w", path, err)
 }
 
+// opOverhead covers the headers, flags and the ACL of an operation.
+const opOverhead = 100
+
 // requestBytes returns the size of a request, or a little more.
 func requestBytes(op *zkclient.Op) int {
-	const overhead = 100 // headers, flags and the ACL
-	size := overhead + len(op.Path) + len(op.Data)
+	size := opOverhead + len(op.Path) + len(op.Data)
 	for i := range op.Ops {
 		size += requestBytes(&op.Ops[i])
 	}
@@ -323,7 +327,7 @@ func (r *Registry) contents(ctx context.Context, parent string, watch bool) ([]c
 func (r *Registry) deleteOld(ctx context.Context, changes []child) {
 	var old []Op
 	for _, change := range changes {
-		if time.Now().UnixMilli()-change.CtimeMs > configNotificationLimit {
+		if r.Runner.Now().UnixMilli()-change.CtimeMs > configNotificationLimit {
 			old = append(old, Op{Kind: OpDelete, Path: change.path, Version: AnyVersion})
 		}
 	}
@@ -337,16 +341,20 @@ func (r *Registry) createRecursive(ctx context.Context, path string, data []byte
 	if !errors.Is(result.Err, ErrNoNode) {
 		return result.Err
 	}
-	for i := 1; i < len(path); i++ {
-		if path[i] != '/' {
-			continue
-		}
-		result := r.do(ctx, zkclient.Create(path[:i], nil, zkclient.Persistent))
-		if result.Err != nil && !errors.Is(result.Err, ErrNodeExists) {
-			return fmt.Errorf("create %s: %w", path[:i], result.Err)
-		}
+	if err := r.ensure(ctx, ancestors(path)); err != nil {
+		return err
 	}
 	return r.do(ctx, zkclient.Create(path, data, zkclient.Persistent)).Err
+}
+
+// ancestors returns the znodes above one, from the top, without the root.
+func ancestors(path string) (paths []string) {
+	for i := 1; i < len(path); i++ {
+		if path[i] == '/' {
+			paths = append(paths, path[:i])
+		}
+	}
+	return paths
 }
 
 // DeleteTree deletes znodes with all their descendants. It is no error if a znode does not exist.

@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/access"
 )
@@ -114,17 +116,30 @@ func (r *Registry) Tokens(ctx context.Context) ([]access.Token, error) {
 	return tokens, nil
 }
 
-// ChangeToken creates, sets or deletes a delegation token, and notifies all brokers. Setting
-// one that has been deleted is ErrNoNode.
-func (r *Registry) ChangeToken(ctx context.Context, kind OpKind, token *access.Token) error {
-	change := Op{Kind: kind, Path: tokenPath(token.ID), Data: encodeToken(token), Version: AnyVersion}
-	err := r.do(ctx, zkclient.Multi(change.request(), zkclient.CreateSequential(pathTokenChanges+"/token_change_", []byte(token.ID)))).Err
-	// If the connection was lost, the first attempt may have succeeded.
-	alreadyDone := kind == OpCreate && errors.Is(err, ErrNodeExists) || kind == OpDelete && errors.Is(err, ErrNoNode)
-	if err == nil || alreadyDone {
-		return nil
-	}
-	return fmt.Errorf("%s: %w", &change, err)
+// CreateToken stores a new delegation token, and notifies all brokers.
+func (r *Registry) CreateToken(ctx context.Context, token *access.Token) error {
+	return r.changeToken(ctx, token.ID, func(*OpResult) (content, error) { return content{data: encodeToken(token)}, nil })
+}
+
+// AlterToken changes a delegation token, or deletes it unless edit keeps it, and notifies all brokers. The error is
+// DELEGATION_TOKEN_NOT_FOUND if there is none. edit runs again if another writer was faster.
+func (r *Registry) AlterToken(ctx context.Context, id string, edit func(*access.Token) (keep bool, err error)) error {
+	return r.changeToken(ctx, id, func(read *OpResult) (content, error) {
+		if read.Err != nil {
+			return content{}, kerr.DelegationTokenNotFound
+		}
+		token, err := decodeToken(tokenPath(id), read.Data)
+		if err != nil {
+			return content{}, err
+		}
+		keep, err := edit(&token)
+		return content{encodeToken(&token), !keep}, err
+	})
+}
+
+func (r *Registry) changeToken(ctx context.Context, id string, edit func(*OpResult) (content, error)) error {
+	notification := zkclient.CreateSequential(pathTokenChanges+"/token_change_", []byte(id))
+	return r.apply(ctx, &change{path: tokenPath(id), generation: pathTokens, notification: notification, edit: edit})
 }
 
 // TokenChanges returns a follower of the changes of tokens. Run's goroutine calls handle with a token's id, which is

@@ -1,11 +1,16 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/refusal"
 )
 
 // Topics lists all topics, sorted. watch sets the child watch on /brokers/topics.
@@ -50,7 +55,7 @@ func (r *Registry) TopicAssignments(ctx context.Context, topics []string, watch 
 //
 // A topic must not be created while the mark exists. The controller deletes a topic's znodes first
 // and the mark last, and may repeat the deletion, so it would also delete the new topic. (Kafka's
-// does.) So the transaction creates the mark and deletes it again, which fails if it exists.
+// does.) So the transaction checks that the mark is missing.
 func (r *Registry) CreateTopics(ctx context.Context, topics []NewTopic) []error {
 	errs := make([]error, len(topics))
 	ops := make([]zkclient.Op, len(topics))
@@ -67,7 +72,8 @@ func (r *Registry) CreateTopics(ctx context.Context, topics []NewTopic) []error 
 			result = r.do(ctx, creation(&topics[i], true))
 		}
 		marked := existed(mark)
-		if errors.Is(result.Err, ErrNodeExists) && r.isOurs(ctx, &topics[i]) {
+		repeated := errors.Is(result.Err, ErrNodeExists) || errors.Is(result.Err, ErrControllerMoved)
+		if repeated && r.isOurs(ctx, &topics[i]) {
 			result.Err, marked = nil, false // the topic was written, but the response was lost
 		}
 		if marked {
@@ -86,9 +92,8 @@ func creation(t *NewTopic, configExists bool) zkclient.Op {
 	if configExists {
 		write = zkclient.SetData(path, config, AnyVersion)
 	}
-	mark := DeleteTopicPath(t.Name)
-	return zkclient.Multi(zkclient.Create(mark, nil, zkclient.Persistent), zkclient.Delete(mark, AnyVersion),
-		write, zkclient.Create(TopicPath(t.Name), EncodeTopic(&t.Assignment), zkclient.Persistent))
+	topic := zkclient.Create(TopicPath(t.Name), EncodeTopic(&t.Assignment), zkclient.Persistent)
+	return zkclient.Multi(append(checkMissing(DeleteTopicPath(t.Name)), write, topic)...)
 }
 
 // CheckTopicSize returns ErrTooLarge if the topic's znodes are too large for the ensemble.
@@ -104,27 +109,69 @@ func (r *Registry) isOurs(ctx context.Context, topic *NewTopic) bool {
 	return err == nil && !topic.Assignment.ID.IsZero() && found[topic.Name].ID == topic.Assignment.ID
 }
 
-// SetTopicAssignment replaces a topic's assignment without a fence, as Kafka's CreatePartitions
-// does.
-func (r *Registry) SetTopicAssignment(ctx context.Context, topic string, assignment *TopicAssignment) error {
-	err := r.do(ctx, zkclient.SetData(TopicPath(topic), EncodeTopic(assignment), AnyVersion)).Err
-	if err != nil {
-		return fmt.Errorf("write %s: %w", TopicPath(topic), err)
-	}
-	return nil
+// AlterTopicAssignment changes the assignment of a topic, or returns UNKNOWN_TOPIC_OR_PARTITION. edit runs again if
+// another writer was faster. The controller finds new partitions by its watch.
+func (r *Registry) AlterTopicAssignment(ctx context.Context, topic string, edit func(*TopicAssignment) error) error {
+	return r.apply(ctx, &change{path: TopicPath(topic), generation: topicGeneration, edit: func(read *OpResult) (content, error) {
+		if read.Err != nil {
+			return content{}, noTopic(topic)
+		}
+		assignment, err := DecodeTopic(topic, read.Data)
+		if err == nil {
+			err = edit(&assignment)
+		}
+		return content{data: EncodeTopic(&assignment)}, err
+	}})
 }
 
-// MarkTopicsDeleted asks the controller to delete topics. It is no error if a topic is marked
-// already.
+func noTopic(topic string) error {
+	return refusal.New(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", topic)
+}
+
+// topicGeneration is the generation of topics and of their configurations; see change.
+const topicGeneration = PathConfigTopics
+
+// NextTopicGeneration returns the write with which the controller makes the changes of deleted topics fail. It comes
+// after their znodes are gone, and before their names are free.
+func NextTopicGeneration() Op { return Op{Kind: OpSet, Path: topicGeneration, Version: AnyVersion} }
+
+// MarkTopicsDeleted asks the controller to delete topics. It is no error if a topic is marked already, or gone. A mark
+// that is late or repeated does not reach a later topic of the same name.
 func (r *Registry) MarkTopicsDeleted(ctx context.Context, topics []string) []error {
-	ops := make([]Op, len(topics))
-	for i, topic := range topics {
-		ops[i] = Op{Kind: OpCreate, Path: DeleteTopicPath(topic)}
-	}
 	errs := make([]error, len(topics))
-	for i, result := range r.Execute(ctx, nil, ops) {
-		if result.Err != nil && !errors.Is(result.Err, ErrNodeExists) {
-			errs[i] = fmt.Errorf("mark topic %s for deletion: %w", topics[i], result.Err)
+	created := make([]jute.Zxid, len(topics)) // of the topics that are meant; 0 before the first read
+	waiting := make([]int, len(topics))
+	for i := range waiting {
+		waiting[i] = i
+	}
+	for len(waiting) > 0 {
+		reads := []zkclient.Op{zkclient.Exists(topicGeneration, false)}
+		for _, i := range waiting {
+			reads = append(reads, zkclient.Exists(TopicPath(topics[i]), false))
+		}
+		found := r.doAll(ctx, reads)
+		var marks []zkclient.Op
+		var marking []int
+		for n, i := range waiting {
+			topic := &found[1+n]
+			created[i] = cmp.Or(created[i], topic.Stat.Czxid)
+			switch err := cmp.Or(found[0].Err, topic.Err); {
+			case errors.Is(topic.Err, ErrNoNode):
+			case err != nil:
+				errs[i] = fmt.Errorf("read topic %s: %w", topics[i], err)
+			case topic.Stat.Czxid == created[i]:
+				generation := zkclient.Check(topicGeneration, found[0].Stat.Version)
+				marks = append(marks, zkclient.Multi(generation, zkclient.Create(DeleteTopicPath(topics[i]), nil, zkclient.Persistent)))
+				marking = append(marking, i)
+			}
+		}
+		waiting = nil
+		for n, result := range r.doAll(ctx, marks) {
+			if i := marking[n]; errors.Is(result.Err, ErrBadVersion) {
+				waiting = append(waiting, i)
+			} else if result.Err != nil && !errors.Is(result.Err, ErrNodeExists) {
+				errs[i] = fmt.Errorf("mark topic %s for deletion: %w", topics[i], result.Err)
+			}
 		}
 	}
 	return errs

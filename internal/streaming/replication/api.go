@@ -49,7 +49,10 @@ type Config struct {
 	// Several goroutines call it when partitions are hosted, and UpdateTopicConfig does. No
 	// request of a client waits for it.
 	TopicConfig func(topic string) (commitlog.LogConfig, error)
-	Peers       peers.Network
+	// SyncEnsemble returns when TopicConfig sees all that the controller has seen before the call. It is called once
+	// for a LeaderAndIsr that brings new partitions, and may be nil.
+	SyncEnsemble func() error
+	Peers        peers.Network
 	// OnDenied is called when a leader denies this broker's user a fetch. It must not wait, and may be nil.
 	OnDenied func(leader cluster.BrokerID)
 	// ConfirmSession asks the ensemble whether this broker's registration still exists. After a

@@ -77,8 +77,17 @@ func (w *roleWork) unhostedTopics() []string {
 const configReaders = 16
 
 // readConfigs reads several configurations at a time: a broker that restarts gets all its partitions
-// in one request.
+// in one request. It can learn of a new topic before its member of the ensemble has it, and no notification would
+// correct such a read.
 func (w *roleWork) readConfigs(names []string) {
+	if len(names) > 0 && w.m.config.SyncEnsemble != nil {
+		if err := w.m.config.SyncEnsemble(); err != nil {
+			for _, name := range names {
+				w.configs[name] = topicConfig{err: err}
+			}
+			return
+		}
+	}
 	var mu sync.Mutex
 	w.m.background.Each(len(names), configReaders, func(i int) {
 		config, err := w.m.config.TopicConfig(names[i])

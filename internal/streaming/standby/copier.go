@@ -202,7 +202,7 @@ func (c *copier) storeNotes(ctx context.Context, led []*replica) {
 		if !changed {
 			continue
 		}
-		note, err := c.changeNote(ctx, r.tp.Topic, func(note *plan.Note) *plan.Note {
+		note, err := c.changeNote(ctx, c.Registry, r.tp.Topic, func(note *plan.Note) *plan.Note {
 			if note != nil && c.Replicas.Leads(r.log) {
 				note.Stops, note.Skipped = with(note.Stops, r.tp.Partition, stop), with(note.Skipped, r.tp.Partition, skipped)
 				return note

@@ -23,7 +23,7 @@ type manager struct {
 	*term
 	wake queue.Signal
 
-	mirroring  *turn // is held for the fields of this group
+	mirroring  *background.Turn // is held for the fields of this group
 	settingsAt time.Time
 	noteEvery  map[string]time.Duration // for compacted topics
 	attempt    attempt
@@ -55,7 +55,7 @@ const (
 )
 
 func newManager(t *term) *manager {
-	return &manager{term: t, wake: queue.NewSignal(), mirroring: newTurn(), complete: map[string]plan.Proof{}}
+	return &manager{term: t, wake: queue.NewSignal(), mirroring: background.NewTurn(), complete: map[string]plan.Proof{}}
 }
 
 func (m *manager) run(ctx context.Context) {
@@ -82,10 +82,10 @@ func (m *manager) locked(change func()) {
 func (m *manager) round(ctx context.Context) {
 	ctx, cancel := m.runner.WithTimeout(ctx, mirrorTimeout)
 	defer cancel()
-	if !m.mirroring.take(ctx, m.runner) {
+	if !m.mirroring.Take(ctx, m.runner) {
 		return
 	}
-	defer m.mirroring.pass()
+	defer m.mirroring.Pass()
 	state, err := m.refresh(ctx)
 	if err != nil || !m.serves(&state.State) || state.Loss != nil {
 		return
@@ -173,7 +173,7 @@ func (m *manager) changeNotes(ctx context.Context, topics []string, change func(
 	const writers = 64
 	notes, errs := make([]*plan.Note, len(topics)), make([]error, len(topics))
 	m.runner.Each(len(topics), writers, func(i int) {
-		notes[i], errs[i] = m.changeNote(ctx, topics[i], func(old *plan.Note) *plan.Note { return change(i, old) })
+		notes[i], errs[i] = m.changeNote(ctx, m.Controlling(), topics[i], func(old *plan.Note) *plan.Note { return change(i, old) })
 	})
 	m.locked(func() {
 		if len(topics) == 0 || m.notes == nil {

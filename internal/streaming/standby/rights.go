@@ -39,7 +39,7 @@ func (s *Standby) addACL(to rights, b acl.Binding) {
 		if b.Kind < access.TopicKind || b.Kind > access.UserKind || b.Operation < acl.All || b.Operation > access.TwoPhaseCommit {
 			return errors.New("its resource or operation is of a later release")
 		}
-		return s.Registry.ChangeACL(ctx, b.Pattern, func(entries []acl.Entry) []acl.Entry {
+		return s.Controlling().ChangeACL(ctx, b.Pattern, func(entries []acl.Entry) []acl.Entry {
 			if entries = slices.DeleteFunc(entries, func(e acl.Entry) bool { return e == b.Entry }); present {
 				entries = append(entries, b.Entry)
 			}
@@ -63,7 +63,7 @@ func (s *Standby) addQuota(to rights, q source.Quota) {
 		text = strconv.FormatInt(math.MaxInt64, 10)
 	}
 	to[name] = right{q.Value, func(ctx context.Context, present bool) error {
-		return zkmode.Store{Registry: s.Registry}.AlterClientConfig(ctx, q.Entity, false, func(settings map[string]string) (map[string]string, error) {
+		return zkmode.Store{Registry: s.Controlling()}.AlterClientConfig(ctx, q.Entity, false, func(settings map[string]string) (map[string]string, error) {
 			if settings[q.Key] = text; !present {
 				delete(settings, q.Key)
 			}
@@ -150,7 +150,7 @@ func (r rights) addTo(copied plan.Copied) plan.Copied {
 }
 
 func (s *Standby) changeCopied(ctx context.Context, change func(plan.Copied) plan.Copied) error {
-	return s.Registry.UpdateStandbyCopied(ctx, func(old []byte) ([]byte, error) {
+	return s.Controlling().UpdateStandbyCopied(ctx, func(old []byte) ([]byte, error) {
 		if next := change(plan.DecodeCopied(old)).Encode(); !slices.Equal(next, old) {
 			return next, nil
 		}

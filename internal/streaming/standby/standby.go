@@ -55,6 +55,8 @@ type Config struct {
 	// These are not called before Start.
 	Controls func() bool               // whether this broker is the controller
 	SetFloor func(cluster.LeaderEpoch) // of the controller
+	// Controlling is Controller.Registry. The manager writes with it, so that a replaced one changes nothing.
+	Controlling func() *registry.Registry
 	// Lacks reports whether this broker has certificates, and none for a host.
 	Lacks func(host string) bool
 }
@@ -69,8 +71,8 @@ type Standby struct {
 	runner  background.Runner
 	state   atomic.Pointer[stored]
 	started atomic.Bool
-	reading *turn        // so that states are applied in their order
-	watched queue.Signal // the znode may have changed
+	reading *background.Turn // so that states are applied in their order
+	watched queue.Signal     // the znode may have changed
 	changed queue.Signal
 	term    atomic.Pointer[term] // nil unless the cluster has a source
 
@@ -82,34 +84,9 @@ type stored struct {
 	version int32
 }
 
-// turn is a lock that may be held during a wait, also in the simulator.
-type turn struct {
-	taken atomic.Bool
-	free  queue.Signal
-}
-
-func newTurn() *turn { return &turn{free: queue.NewSignal()} }
-
-func (t *turn) pass() {
-	t.taken.Store(false)
-	t.free.Wake()
-}
-
-// take reports false, and has taken nothing, if ctx ends first.
-func (t *turn) take(ctx context.Context, runner background.Runner) bool {
-	for ctx.Err() == nil {
-		if t.taken.CompareAndSwap(false, true) {
-			return true
-		}
-		runner.Wait(ctx, time.Time{}, t.free.Ready())
-	}
-	t.free.Wake() // for the next one that waits
-	return false
-}
-
 // New reads the cluster's role. The broker must not have served a request.
 func New(ctx context.Context, config Config) (*Standby, error) {
-	s := &Standby{Config: config, runner: config.NewRunner(), reading: newTurn(), watched: queue.NewSignal(), changed: queue.NewSignal()}
+	s := &Standby{Config: config, runner: config.NewRunner(), reading: background.NewTurn(), watched: queue.NewSignal(), changed: queue.NewSignal()}
 	s.state.Store(&stored{State: plan.State{Role: plan.Active}, version: registry.NoVersion})
 	return s, s.load(ctx)
 }
@@ -182,10 +159,10 @@ func (s *Standby) watch(ctx context.Context) {
 func (s *Standby) refresh(ctx context.Context) (*stored, error) {
 	ctx, cancel := s.runner.WithTimeout(ctx, ensembleTimeout)
 	defer cancel()
-	if !s.reading.take(ctx, s.runner) {
+	if !s.reading.Take(ctx, s.runner) {
 		return nil, fmt.Errorf("read %s: %w", registry.PathStandby, ctx.Err())
 	}
-	defer s.reading.pass()
+	defer s.reading.Pass()
 	data, version, err := s.Registry.Standby(ctx)
 	if err != nil {
 		return nil, err

@@ -38,10 +38,10 @@ type attempt struct {
 
 // mirrorNow returns what does not follow the source at this moment.
 func (m *manager) mirrorNow(ctx context.Context) ([]string, error) {
-	if !m.mirroring.take(ctx, m.runner) {
+	if !m.mirroring.Take(ctx, m.runner) {
 		return nil, waiting("the standby is reading the source's metadata")
 	}
-	defer m.mirroring.pass()
+	defer m.mirroring.Pass()
 	state, err := m.refresh(ctx)
 	if err != nil || !m.serves(&state.State) || state.Loss != nil {
 		return nil, err
@@ -71,10 +71,10 @@ func (m *manager) begin(ctx context.Context, state *stored, selfFence bool) erro
 
 // repeat takes steps until the cluster is active, or its sender should hear what they wait for.
 func (m *manager) repeat(ctx context.Context, step func(context.Context, *stored) error, order *plan.Order) error {
-	if !m.mirroring.take(ctx, m.runner) {
+	if !m.mirroring.Take(ctx, m.runner) {
 		return waiting("the standby is reading the source's metadata")
 	}
-	defer m.mirroring.pass()
+	defer m.mirroring.Pass()
 	for until := m.runner.Now().Add(workTime); ; {
 		state, err := m.refresh(ctx)
 		switch {

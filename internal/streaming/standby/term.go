@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/streaming/standby/source"
 )
@@ -128,8 +129,8 @@ func (t *term) decodeNote(data []byte) *plan.Note {
 var errNoNote = errors.New("the topic has no note")
 
 // changeNote stores what change makes of a note, or of nil, and returns that. If it is nil, the error is errNoNote.
-func (t *term) changeNote(ctx context.Context, topic string, change func(*plan.Note) *plan.Note) (note *plan.Note, err error) {
-	err = t.Registry.UpdateStandbyNote(ctx, topic, func(data []byte) ([]byte, error) {
+func (t *term) changeNote(ctx context.Context, in *registry.Registry, topic string, change func(*plan.Note) *plan.Note) (note *plan.Note, err error) {
+	err = in.UpdateStandbyNote(ctx, topic, func(data []byte) ([]byte, error) {
 		if note = change(t.decodeNote(data)); note == nil {
 			return nil, errNoNote
 		}

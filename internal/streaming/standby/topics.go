@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/cluster"
@@ -124,7 +126,7 @@ func (m *manager) create(ctx context.Context, state *plan.State, view *source.Vi
 	if err := errors.Join(noted...); err != nil {
 		return append(problems, fmt.Sprintf("Topics cannot be created: %v.", cmp.Or(noted...)))
 	}
-	for i, err := range m.Registry.CreateTopics(ctx, fresh) {
+	for i, err := range m.Controlling().CreateTopics(ctx, fresh) {
 		if err == nil {
 			m.Logger.Info("topic created for the source's", "topic", names[i], "partitions", len(fresh[i].Assignment.Partitions), "topicId", fresh[i].Assignment.ID)
 		} else if !errors.Is(err, registry.ErrNodeExists) && !errors.Is(err, registry.ErrBeingDeleted) {
@@ -209,22 +211,24 @@ func (m *manager) place(ctx context.Context, state *plan.State, name string, fir
 }
 
 func (m *manager) grow(ctx context.Context, state *plan.State, name string, partitions int) error {
-	assignment, err := zkmode.Store{Registry: m.Registry}.TopicAssignment(ctx, name)
-	has := len(assignment.Partitions)
-	if err != nil || has == 0 || has >= partitions {
-		return err
-	}
-	for _, p := range assignment.Partitions {
-		if p.Reassigning() {
-			return errors.New("some of its replicas are moving")
+	err := m.Controlling().AlterTopicAssignment(ctx, name, func(assignment *cluster.TopicAssignment) error {
+		has := len(assignment.Partitions)
+		if has == 0 || has >= partitions {
+			return nil
 		}
-	}
-	added, err := m.place(ctx, state, name, has, partitions-has, len(assignment.Partitions[0].Replicas))
-	if err != nil {
+		for _, p := range assignment.Partitions {
+			if p.Reassigning() {
+				return errors.New("some of its replicas are moving")
+			}
+		}
+		added, err := m.place(ctx, state, name, has, partitions-has, len(assignment.Partitions[0].Replicas))
+		maps.Copy(assignment.Partitions, added)
 		return err
+	})
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return nil
 	}
-	maps.Copy(assignment.Partitions, added)
-	return m.Registry.SetTopicAssignment(ctx, name, &assignment)
+	return err
 }
 
 // mirrorSettings leaves a topic alone that the source has replaced: the new one's retention must not delete its records.
@@ -237,7 +241,7 @@ func (m *manager) mirrorSettings(ctx context.Context, view *source.View) (proble
 	m.locked(func() { m.notes = notes })
 	for _, name := range slices.Concat(void, slices.Sorted(maps.Keys(notes))) {
 		if image.Current() && image.Topic(name) == nil && view.Topics[name] == nil {
-			_ = m.Registry.DeleteStandbyNote(ctx, name) // it does no harm
+			_ = m.Controlling().DeleteStandbyNote(ctx, name) // it does no harm
 		}
 	}
 	names := slices.DeleteFunc(view.Names(), func(name string) bool {
@@ -265,7 +269,7 @@ func (m *manager) mirrorSettings(ctx context.Context, view *source.View) (proble
 		if wanted, _ := plan.Settings(settings, ours[name], defaults, isValid); maps.Equal(wanted, ours[name]) {
 			continue
 		}
-		err := m.Registry.UpdateEntityConfig(ctx, "topics", name, func(present map[string]string) {
+		err := m.Controlling().UpdateEntityConfig(ctx, "topics", name, func(present map[string]string) {
 			wanted, _ := plan.Settings(settings, present, defaults, isValid)
 			clear(present)
 			maps.Copy(present, wanted)

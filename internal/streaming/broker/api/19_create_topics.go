@@ -26,7 +26,9 @@ import (
 // finds them by its watch. The response waits until this broker's metadata has the leaders, and for
 // a moment until the other brokers have them, too.
 
-func (h *topicAdmin) createTopicsAPI() api { return api{key: 19, max: 7, handle: h.handleCreateTopics} }
+func (h *topicAdmin) createTopicsAPI() api {
+	return api{key: 19, max: 7, administer: h.handleCreateTopics, controller: true}
+}
 
 // topicCreation is one topic of a request in progress. It is refused if err is set.
 type topicCreation struct {
@@ -37,23 +39,21 @@ type topicCreation struct {
 	err        error
 }
 
-func (h *topicAdmin) handleCreateTopics(request *wire.Request) {
+func (h *topicAdmin) handleCreateTopics(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.CreateTopicsRequest)
-	go func() { // it waits for the ensemble and for the controller
-		timeout := time.Duration(body.TimeoutMillis) * time.Millisecond
-		ctx, cancel := context.WithTimeout(context.Background(), max(timeout, h.config.RequestTimeout))
-		defer cancel()
-		creations := h.createTopics(ctx, request, body)
-		if !body.ValidateOnly {
-			h.awaitTopics(timeout, creations)
-		}
-		request.Reply(h.createTopicsResponse(request, body, creations))
-	}()
+	timeout := time.Duration(body.TimeoutMillis) * time.Millisecond
+	ctx, cancel := context.WithTimeout(context.Background(), max(timeout, h.config.RequestTimeout))
+	defer cancel()
+	creations := h.createTopics(ctx, store, request, body)
+	if !body.ValidateOnly {
+		h.awaitTopics(timeout, creations)
+	}
+	request.Reply(h.createTopicsResponse(request, body, creations))
 }
 
 var errNotController = refusal.New(kerr.NotController, "This is not the correct controller for this cluster.")
 
-func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, body *kmsg.CreateTopicsRequest) []*topicCreation {
+func (h *topicAdmin) createTopics(ctx context.Context, store Store, request *wire.Request, body *kmsg.CreateTopicsRequest) []*topicCreation {
 	creations := make([]*topicCreation, len(body.Topics))
 	for i := range body.Topics {
 		creations[i] = &topicCreation{asked: &body.Topics[i]}
@@ -68,12 +68,12 @@ func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, bo
 		refuseAll(creations, err)
 		return creations
 	}
-	all, marked, err := h.store.TopicNames(ctx)
+	all, marked, err := store.TopicNames(ctx)
 	if err != nil {
 		refuseAll(creations, err)
 		return creations
 	}
-	cordoned, err := h.store.Cordoned(ctx)
+	cordoned, err := store.Cordoned(ctx)
 	if err != nil {
 		refuseAll(creations, err)
 		return creations
@@ -89,7 +89,7 @@ func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, bo
 			continue
 		}
 		if creation.err = h.mayCreate(request, creation.asked.Topic); creation.err == nil {
-			creation.err = h.prepareTopic(ctx, creation, taken, cordoned)
+			creation.err = h.prepareTopic(ctx, store, creation, taken, cordoned)
 		}
 		if creation.err == nil {
 			creation.err = h.continueStoredTopic(request, creation)
@@ -102,7 +102,7 @@ func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, bo
 		}
 	}
 	if !body.ValidateOnly {
-		h.writeTopics(ctx, request, creations)
+		h.writeTopics(ctx, store, request, creations)
 	}
 	for _, creation := range creations {
 		creation.topic.Assignment.Partitions = nil
@@ -117,7 +117,7 @@ func refuseAll(creations []*topicCreation, err error) {
 }
 
 // prepareTopic checks a topic, and chooses the brokers of its replicas.
-func (h *topicAdmin) prepareTopic(ctx context.Context, creation *topicCreation, existing takenNames, cordoned []cluster.BrokerID) error {
+func (h *topicAdmin) prepareTopic(ctx context.Context, store Store, creation *topicCreation, existing takenNames, cordoned []cluster.BrokerID) error {
 	asked := creation.asked
 	if err := h.checkTopicName(asked.Topic, existing); err != nil {
 		return err
@@ -142,7 +142,7 @@ func (h *topicAdmin) prepareTopic(ctx context.Context, creation *topicCreation, 
 		Name: asked.Topic, Config: overrides,
 		Assignment: cluster.TopicAssignment{ID: id, Partitions: assignment},
 	}
-	return h.store.CheckTopicSize(&creation.topic)
+	return store.CheckTopicSize(&creation.topic)
 }
 
 func topicOverrides(configs []kmsg.CreateTopicsRequestTopicConfig) (map[string]string, error) {
@@ -203,7 +203,7 @@ func givenAssignment(given []kmsg.CreateTopicsRequestTopicReplicaAssignment, cor
 	return out, nil
 }
 
-func (h *topicAdmin) writeTopics(ctx context.Context, request *wire.Request, creations []*topicCreation) {
+func (h *topicAdmin) writeTopics(ctx context.Context, store Store, request *wire.Request, creations []*topicCreation) {
 	var topics []cluster.NewTopic
 	var writing []*topicCreation
 	for _, creation := range creations {
@@ -211,7 +211,7 @@ func (h *topicAdmin) writeTopics(ctx context.Context, request *wire.Request, cre
 			topics, writing = append(topics, creation.topic), append(writing, creation)
 		}
 	}
-	for i, err := range h.store.CreateTopics(ctx, topics) {
+	for i, err := range store.CreateTopics(ctx, topics) {
 		h.audit(request, err, "create topic", "topic", topics[i].Name, "partitions", len(topics[i].Assignment.Partitions),
 			"settings", changedSettings(kmsg.ConfigResourceTypeTopic, nil, topics[i].Config))
 		if writing[i].err = err; err == nil {

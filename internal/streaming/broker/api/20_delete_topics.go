@@ -20,19 +20,19 @@ import (
 // marks the topics. The response waits until they are no longer in this broker's metadata. The
 // controller deletes their znodes when every replica has confirmed, which may be later.
 
-func (h *topicAdmin) deleteTopicsAPI() api { return api{key: 20, max: 6, handle: h.handleDeleteTopics} }
+func (h *topicAdmin) deleteTopicsAPI() api {
+	return api{key: 20, max: 6, administer: h.handleDeleteTopics, controller: true}
+}
 
-func (h *topicAdmin) handleDeleteTopics(request *wire.Request) {
+func (h *topicAdmin) handleDeleteTopics(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.DeleteTopicsRequest)
 	response := respond[*kmsg.DeleteTopicsResponse](request)
 	messages := h.parseDeletions(request, body, response)
-	go func() {
-		timeout := time.Duration(body.TimeoutMillis) * time.Millisecond
-		ctx, cancel := context.WithTimeout(context.Background(), max(timeout, h.config.RequestTimeout))
-		defer cancel()
-		h.deleteTopics(ctx, request, timeout, response, messages)
-		request.Reply(response)
-	}()
+	timeout := time.Duration(body.TimeoutMillis) * time.Millisecond
+	ctx, cancel := h.runner.WithTimeout(context.Background(), max(timeout, h.config.RequestTimeout))
+	defer cancel()
+	h.deleteTopics(ctx, store, request, timeout, response, messages)
+	request.Reply(response)
 }
 
 // parseDeletions begins the response, and refuses invalid topics. It returns the names to delete,
@@ -119,7 +119,7 @@ func (h *topicAdmin) failDeletion(answer *kmsg.DeleteTopicsResponseTopic, err er
 	answer.ErrorCode = h.code(err) // the message stays null in Apache's answer, too
 }
 
-func (h *topicAdmin) deleteTopics(ctx context.Context, request *wire.Request, timeout time.Duration, response *kmsg.DeleteTopicsResponse, names []string) {
+func (h *topicAdmin) deleteTopics(ctx context.Context, store Store, request *wire.Request, timeout time.Duration, response *kmsg.DeleteTopicsResponse, names []string) {
 	var marking []string
 	var at []int
 	for i, name := range names {
@@ -127,7 +127,7 @@ func (h *topicAdmin) deleteTopics(ctx context.Context, request *wire.Request, ti
 			marking, at = append(marking, name), append(at, i)
 		}
 	}
-	for i, err := range h.store.MarkTopicsDeleted(ctx, marking) {
+	for i, err := range store.MarkTopicsDeleted(ctx, marking) {
 		h.audit(request, err, "delete topic", "topic", marking[i])
 		if err != nil {
 			h.failDeletion(&response.Topics[at[i]], err)
@@ -135,12 +135,12 @@ func (h *topicAdmin) deleteTopics(ctx context.Context, request *wire.Request, ti
 		}
 	}
 	gone := func(image *metadata.Image, name string) bool { return name == "" || image.Topic(name) == nil }
-	waiting, cancel := context.WithTimeout(ctx, timeout)
+	waiting, cancel := h.runner.WithTimeout(ctx, timeout)
 	defer cancel()
-	_, err := h.metadata.WaitFor(waiting, func(image *metadata.Image) bool {
+	allGone := h.metadata.Await(waiting, h.runner, func(image *metadata.Image) bool {
 		return !slices.ContainsFunc(names, func(name string) bool { return !gone(image, name) })
 	})
-	if err == nil {
+	if allGone {
 		return
 	}
 	image := h.metadata.Image()

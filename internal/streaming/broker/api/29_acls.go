@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"slices"
 	"strings"
 
@@ -20,17 +19,17 @@ import (
 // aclHandlers read and change the ACLs. acls is nil if the broker has no authorizer.
 type aclHandlers struct {
 	*node
-	acls ACLStore
+	acls ACLs
 }
 
 func (h *aclHandlers) describeACLsAPI() api {
-	return api{key: 29, max: 3, handle: h.handleDescribeACLs, needs: onCluster(access.Describe)}
+	return api{key: 29, max: 3, administer: h.handleDescribeACLs, needs: onCluster(access.Describe)}
 }
 func (h *aclHandlers) createACLsAPI() api {
-	return api{key: 30, max: 3, handle: h.handleCreateACLs, needs: onCluster(access.Alter), refuse: refuseCreateACLs}
+	return api{key: 30, max: 3, administer: h.handleCreateACLs, needs: onCluster(access.Alter), refuse: refuseCreateACLs}
 }
 func (h *aclHandlers) deleteACLsAPI() api {
-	return api{key: 31, max: 3, handle: h.handleDeleteACLs, needs: onCluster(access.Alter), refuse: refuseDeleteACLs}
+	return api{key: 31, max: 3, administer: h.handleDeleteACLs, needs: onCluster(access.Alter), refuse: refuseDeleteACLs}
 }
 
 var (
@@ -38,7 +37,7 @@ var (
 	errNoAuthorizer         = refusal.New(kerr.SecurityDisabled, "No Authorizer is configured.")
 )
 
-func (h *aclHandlers) handleDescribeACLs(request *wire.Request) {
+func (h *aclHandlers) handleDescribeACLs(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.DescribeACLsRequest)
 	response := respond[*kmsg.DescribeACLsResponse](request)
 	if h.acls == nil {
@@ -52,35 +51,33 @@ func (h *aclHandlers) handleDescribeACLs(request *wire.Request) {
 		request.Reply(response)
 		return
 	}
-	go func() { // it reads ZooKeeper, to include the latest changes of other brokers
-		defer request.Reply(response)
-		bindings, err := h.matching(&filter)
-		if err != nil {
-			response.ErrorCode, response.ErrorMessage = h.code(err), refusal.Message(err)
-			return
+	defer request.Reply(response)
+	bindings, err := h.matching(store, &filter)
+	if err != nil {
+		response.ErrorCode, response.ErrorMessage = h.code(err), refusal.Message(err)
+		return
+	}
+	places := map[acl.Pattern]int{}
+	for _, b := range bindings {
+		at, known := places[b.Pattern]
+		if !known {
+			at = len(response.Resources)
+			places[b.Pattern] = at
+			resource := kmsg.NewDescribeACLsResponseResource()
+			resource.ResourceType, resource.ResourceName = kmsg.ACLResourceType(b.Kind), b.Name
+			resource.ResourcePatternType = kmsg.ACLResourcePatternType(b.Type)
+			response.Resources = append(response.Resources, resource)
 		}
-		places := map[acl.Pattern]int{}
-		for _, b := range bindings {
-			at, known := places[b.Pattern]
-			if !known {
-				at = len(response.Resources)
-				places[b.Pattern] = at
-				resource := kmsg.NewDescribeACLsResponseResource()
-				resource.ResourceType, resource.ResourceName = kmsg.ACLResourceType(b.Kind), b.Name
-				resource.ResourcePatternType = kmsg.ACLResourcePatternType(b.Type)
-				response.Resources = append(response.Resources, resource)
-			}
-			entry := kmsg.NewDescribeACLsResponseResourceACL()
-			entry.Principal, entry.Host, entry.Operation, entry.PermissionType = b.Principal, b.Host, kmsg.ACLOperation(b.Operation), permissionOf(b.Deny)
-			response.Resources[at].ACLs = append(response.Resources[at].ACLs, entry)
-		}
-	}()
+		entry := kmsg.NewDescribeACLsResponseResourceACL()
+		entry.Principal, entry.Host, entry.Operation, entry.PermissionType = b.Principal, b.Host, kmsg.ACLOperation(b.Operation), permissionOf(b.Deny)
+		response.Resources[at].ACLs = append(response.Resources[at].ACLs, entry)
+	}
 }
 
-func (h *aclHandlers) matching(filter *acl.Filter) ([]acl.Binding, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+func (h *aclHandlers) matching(store Store, filter *acl.Filter) ([]acl.Binding, error) {
+	ctx, cancel := h.storeContext()
 	defer cancel()
-	bindings, err := h.acls.ACLs(ctx)
+	bindings, err := store.ACLs(ctx)
 	return slices.DeleteFunc(bindings, func(b acl.Binding) bool { return !filter.Matches(b) }), err
 }
 
@@ -118,30 +115,28 @@ func filterOf(
 	return filter, nil
 }
 
-func (h *aclHandlers) handleCreateACLs(request *wire.Request) {
+func (h *aclHandlers) handleCreateACLs(request *wire.Request, store Store) {
 	if h.acls == nil {
 		refuseCreateACLs(request, errNoAuthorizer)
 		return
 	}
 	body := request.Body.(*kmsg.CreateACLsRequest)
-	go func() {
-		response := respond[*kmsg.CreateACLsResponse](request)
-		for i := range body.Creations {
-			result := kmsg.NewCreateACLsResponseResult()
-			if err := h.create(request, &body.Creations[i]); err != nil {
-				result.ErrorCode, result.ErrorMessage = h.code(err), refusal.Message(err)
-			}
-			response.Results = append(response.Results, result)
+	response := respond[*kmsg.CreateACLsResponse](request)
+	for i := range body.Creations {
+		result := kmsg.NewCreateACLsResponseResult()
+		if err := h.create(store, request, &body.Creations[i]); err != nil {
+			result.ErrorCode, result.ErrorMessage = h.code(err), refusal.Message(err)
 		}
-		if err := h.useChanged(); err != nil {
-			refuseCreateACLs(request, err)
-			return
-		}
-		request.Reply(response)
-	}()
+		response.Results = append(response.Results, result)
+	}
+	if err := h.useChanged(); err != nil {
+		refuseCreateACLs(request, err)
+		return
+	}
+	request.Reply(response)
 }
 
-func (h *aclHandlers) create(request *wire.Request, c *kmsg.CreateACLsRequestCreation) error {
+func (h *aclHandlers) create(store Store, request *wire.Request, c *kmsg.CreateACLsRequestCreation) error {
 	operation := access.Operation(c.Operation)
 	allowsOrDenies := c.PermissionType == kmsg.ACLPermissionTypeAllow || c.PermissionType == kmsg.ACLPermissionTypeDeny
 	switch {
@@ -158,7 +153,7 @@ func (h *aclHandlers) create(request *wire.Request, c *kmsg.CreateACLsRequestCre
 	}
 	entry := acl.Entry{Principal: c.Principal, Host: c.Host, Operation: operation, Deny: c.PermissionType == kmsg.ACLPermissionTypeDeny}
 	pattern := acl.Pattern{Type: acl.PatternType(c.ResourcePatternType), Kind: access.Kind(c.ResourceType), Name: c.ResourceName}
-	return h.change(request, "create ACL", acl.Binding{Pattern: pattern, Entry: entry}, func(entries []acl.Entry) []acl.Entry {
+	return h.change(store, request, "create ACL", acl.Binding{Pattern: pattern, Entry: entry}, func(entries []acl.Entry) []acl.Entry {
 		if slices.Contains(entries, entry) {
 			return entries
 		}
@@ -167,10 +162,10 @@ func (h *aclHandlers) create(request *wire.Request, c *kmsg.CreateACLsRequestCre
 }
 
 // change changes the entries of a pattern.
-func (h *aclHandlers) change(request *wire.Request, action string, b acl.Binding, change func([]acl.Entry) []acl.Entry) error {
-	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+func (h *aclHandlers) change(store Store, request *wire.Request, action string, b acl.Binding, change func([]acl.Entry) []acl.Entry) error {
+	ctx, cancel := h.storeContext()
 	defer cancel()
-	err := h.acls.ChangeACL(ctx, b.Pattern, change)
+	err := store.ChangeACL(ctx, b.Pattern, change)
 	h.audit(request, err, action, "resource", kmsg.ACLResourceType(b.Kind), "pattern", kmsg.ACLResourcePatternType(b.Type), "name", b.Name,
 		"principal", b.Principal, "host", b.Host, "operation", kmsg.ACLOperation(b.Operation), "permission", permissionOf(b.Deny))
 	return err
@@ -178,36 +173,40 @@ func (h *aclHandlers) change(request *wire.Request, action string, b acl.Binding
 
 // useChanged makes this broker use the new ACLs before the client gets the response.
 func (h *aclHandlers) useChanged() error {
-	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	ctx, cancel := h.storeContext()
 	defer cancel()
 	return h.acls.Load(ctx)
 }
 
-func (h *aclHandlers) handleDeleteACLs(request *wire.Request) {
+func (h *aclHandlers) handleDeleteACLs(request *wire.Request, store Store) {
 	if h.acls == nil {
 		refuseDeleteACLs(request, errNoAuthorizer)
 		return
 	}
 	body := request.Body.(*kmsg.DeleteACLsRequest)
-	go func() {
-		response := respond[*kmsg.DeleteACLsResponse](request)
-		for i := range body.Filters {
-			response.Results = append(response.Results, h.remove(request, &body.Filters[i]))
-		}
-		if err := h.useChanged(); err != nil {
-			refuseDeleteACLs(request, err)
-			return
-		}
-		request.Reply(response)
-	}()
+	ctx, cancel := h.storeContext()
+	defer cancel()
+	if err := store.VoidPendingACLs(ctx); err != nil {
+		refuseDeleteACLs(request, err)
+		return
+	}
+	response := respond[*kmsg.DeleteACLsResponse](request)
+	for i := range body.Filters {
+		response.Results = append(response.Results, h.remove(store, request, &body.Filters[i]))
+	}
+	if err := h.useChanged(); err != nil {
+		refuseDeleteACLs(request, err)
+		return
+	}
+	request.Reply(response)
 }
 
-func (h *aclHandlers) remove(request *wire.Request, f *kmsg.DeleteACLsRequestFilter) kmsg.DeleteACLsResponseResult {
+func (h *aclHandlers) remove(store Store, request *wire.Request, f *kmsg.DeleteACLsRequestFilter) kmsg.DeleteACLsResponseResult {
 	result := kmsg.NewDeleteACLsResponseResult()
 	filter, err := filterOf(f.ResourceType, f.ResourceName, f.ResourcePatternType, f.Principal, f.Host, f.Operation, f.PermissionType)
 	var bindings []acl.Binding
 	if err == nil {
-		bindings, err = h.matching(&filter)
+		bindings, err = h.matching(store, &filter)
 	}
 	if err != nil {
 		result.ErrorCode, result.ErrorMessage = h.code(err), refusal.Message(err)
@@ -218,7 +217,7 @@ func (h *aclHandlers) remove(request *wire.Request, f *kmsg.DeleteACLsRequestFil
 		matching.ResourceType, matching.ResourceName, matching.ResourcePatternType = kmsg.ACLResourceType(b.Kind), b.Name, kmsg.ACLResourcePatternType(b.Type)
 		matching.Principal, matching.Host, matching.Operation, matching.PermissionType = b.Principal,
 			b.Host, kmsg.ACLOperation(b.Operation), permissionOf(b.Deny)
-		err := h.change(request, "delete ACL", b, func(entries []acl.Entry) []acl.Entry {
+		err := h.change(store, request, "delete ACL", b, func(entries []acl.Entry) []acl.Entry {
 			return slices.DeleteFunc(entries, func(e acl.Entry) bool { return e == b.Entry })
 		})
 		if err != nil {

@@ -22,10 +22,10 @@ import (
 // synonyms and sources, v3 types and documentation.
 
 func (h *configHandlers) describeConfigsAPI() api {
-	return api{key: 32, max: 4, handle: h.handleDescribeConfigs}
+	return api{key: 32, max: 4, administer: h.handleDescribeConfigs}
 }
 
-func (h *configHandlers) handleDescribeConfigs(request *wire.Request) {
+func (h *configHandlers) handleDescribeConfigs(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.DescribeConfigsRequest)
 	type resource struct {
 		kind kmsg.ConfigResourceType
@@ -34,42 +34,53 @@ func (h *configHandlers) handleDescribeConfigs(request *wire.Request) {
 	body.Resources = boundRepeats(body.Resources, func(asked *kmsg.DescribeConfigsRequestResource) resource {
 		return resource{asked.ResourceType, asked.ResourceName}
 	})
-	go func() { // it reads the topics' znodes
-		ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
-		defer cancel()
-		response := respond[*kmsg.DescribeConfigsResponse](request)
-		var refused error // a resource of an unknown kind fails all of them
-		for i := range body.Resources {
-			switch body.Resources[i].ResourceType {
-			case kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeGroupConfig:
-			default:
-				refused = kerr.InvalidRequest
+	ctx, cancel := h.storeContext()
+	defer cancel()
+	response := respond[*kmsg.DescribeConfigsResponse](request)
+	var refused error // a resource of an unknown kind fails all of them
+	for i := range body.Resources {
+		switch body.Resources[i].ResourceType {
+		case kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeGroupConfig:
+		default:
+			refused = kerr.InvalidRequest
+		}
+	}
+	read := store.TopicConfigs(ctx, h.describableTopics(request, body))
+	for i := range body.Resources {
+		asked := &body.Resources[i]
+		answer := kmsg.DescribeConfigsResponseResource{ResourceType: asked.ResourceType, ResourceName: asked.ResourceName}
+		var entries []config.Entry
+		err := refused
+		if err == nil {
+			err = h.may(request, access.DescribeConfigs, configured(asked.ResourceType, asked.ResourceName))
+		}
+		if err == nil {
+			entries, err = h.describeResource(ctx, store, read, asked)
+		}
+		answer.ErrorCode, answer.ErrorMessage = h.code(err), refusal.Message(err)
+		if err == nil {
+			answer.ErrorMessage = kmsg.StringPtr("")
+		}
+		for j := range entries {
+			if len(asked.ConfigNames) == 0 || slices.Contains(asked.ConfigNames, entries[j].Name) {
+				answer.Configs = append(answer.Configs, describedConfig(body, &entries[j]))
 			}
 		}
-		for i := range body.Resources {
-			asked := &body.Resources[i]
-			answer := kmsg.DescribeConfigsResponseResource{ResourceType: asked.ResourceType, ResourceName: asked.ResourceName}
-			var entries []config.Entry
-			err := refused
-			if err == nil {
-				err = h.may(request, access.DescribeConfigs, configured(asked.ResourceType, asked.ResourceName))
-			}
-			if err == nil {
-				entries, err = h.describeResource(ctx, asked)
-			}
-			answer.ErrorCode, answer.ErrorMessage = h.code(err), refusal.Message(err)
-			if err == nil {
-				answer.ErrorMessage = kmsg.StringPtr("")
-			}
-			for j := range entries {
-				if len(asked.ConfigNames) == 0 || slices.Contains(asked.ConfigNames, entries[j].Name) {
-					answer.Configs = append(answer.Configs, describedConfig(body, &entries[j]))
-				}
-			}
-			response.Resources = append(response.Resources, answer)
+		response.Resources = append(response.Resources, answer)
+	}
+	request.Reply(response)
+}
+
+// describableTopics returns the known topics of a request that its client may describe. Tools ask for all at once.
+func (h *configHandlers) describableTopics(request *wire.Request, body *kmsg.DescribeConfigsRequest) (names []string) {
+	image := h.metadata.Image()
+	for _, asked := range body.Resources {
+		known := asked.ResourceType == kmsg.ConfigResourceTypeTopic && image.Topic(asked.ResourceName) != nil
+		if known && h.may(request, access.DescribeConfigs, access.Topic(asked.ResourceName)) == nil {
+			names = append(names, asked.ResourceName)
 		}
-		request.Reply(response)
-	}()
+	}
+	return names
 }
 
 // configured returns the resource that a configuration belongs to for ACLs. For brokers that is the
@@ -84,10 +95,10 @@ func configured(kind kmsg.ConfigResourceType, name string) access.Resource {
 	return access.Cluster
 }
 
-func (h *configHandlers) describeResource(ctx context.Context, asked *kmsg.DescribeConfigsRequestResource) ([]config.Entry, error) {
+func (h *configHandlers) describeResource(ctx context.Context, store Store, read ReadConfig, asked *kmsg.DescribeConfigsRequestResource) ([]config.Entry, error) {
 	switch asked.ResourceType {
 	case kmsg.ConfigResourceTypeTopic:
-		return h.describeTopic(ctx, asked.ResourceName)
+		return h.describeTopic(ctx, store, read, asked.ResourceName)
 	case kmsg.ConfigResourceTypeBroker:
 		if asked.ResourceName == "" {
 			return h.describeClusterDefaults(), nil
@@ -140,16 +151,16 @@ func (h *configHandlers) describeBroker() []config.Entry {
 	})
 }
 
-func (h *configHandlers) describeTopic(ctx context.Context, topic string) ([]config.Entry, error) {
+func (h *configHandlers) describeTopic(ctx context.Context, store Store, read ReadConfig, topic string) ([]config.Entry, error) {
 	if err := topics.ValidateName(topic); err != nil {
 		return nil, err
 	}
-	if exists, err := h.hasTopic(ctx, topic); err != nil {
+	if exists, err := h.hasTopic(ctx, store, topic); err != nil {
 		return nil, err
 	} else if !exists {
 		return nil, kerr.UnknownTopicOrPartition
 	}
-	overrides, err := h.store.TopicConfig(ctx, topic)
+	overrides, err := read(topic)
 	if err != nil {
 		return nil, err
 	}

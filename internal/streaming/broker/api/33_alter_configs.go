@@ -26,40 +26,38 @@ import (
 // broker then reads the change.
 
 func (h *configHandlers) alterConfigsAPI() api {
-	return api{key: 33, max: 2, handle: h.handleAlterConfigs}
+	return api{key: 33, max: 2, administer: h.handleAlterConfigs}
 }
 
-func (h *configHandlers) handleAlterConfigs(request *wire.Request) {
+func (h *configHandlers) handleAlterConfigs(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.AlterConfigsRequest)
-	go func() { // it waits for the ensemble
-		response := respond[*kmsg.AlterConfigsResponse](request)
-		for i := range body.Resources {
-			asked := &body.Resources[i]
-			overrides := map[string]string{}
-			err := distinctKeys(len(asked.Configs), func(i int) string { return asked.Configs[i].Name })
-			for _, entry := range asked.Configs {
-				if err == nil && entry.Value == nil {
-					err = refusal.New(kerr.InvalidRequest, "Null value not supported for : %s", entry.Name)
-				}
-				if err != nil {
-					break
-				}
-				overrides[entry.Name] = *entry.Value
+	response := respond[*kmsg.AlterConfigsResponse](request)
+	for i := range body.Resources {
+		asked := &body.Resources[i]
+		overrides := map[string]string{}
+		err := distinctKeys(len(asked.Configs), func(i int) string { return asked.Configs[i].Name })
+		for _, entry := range asked.Configs {
+			if err == nil && entry.Value == nil {
+				err = refusal.New(kerr.InvalidRequest, "Null value not supported for : %s", entry.Name)
 			}
-			if err == nil {
-				err = h.may(request, access.AlterConfigs, configured(asked.ResourceType, asked.ResourceName))
+			if err != nil {
+				break
 			}
-			if err == nil {
-				err = h.alterResource(request, asked.ResourceType, asked.ResourceName, body.ValidateOnly,
-					func(map[string]string) (map[string]string, error) { return overrides, nil })
-			}
-			answer := kmsg.NewAlterConfigsResponseResource()
-			answer.ResourceType, answer.ResourceName = asked.ResourceType, asked.ResourceName
-			answer.ErrorCode, answer.ErrorMessage = h.code(err), refusal.Message(err)
-			response.Resources = append(response.Resources, answer)
+			overrides[entry.Name] = *entry.Value
 		}
-		request.Reply(response)
-	}()
+		if err == nil {
+			err = h.may(request, access.AlterConfigs, configured(asked.ResourceType, asked.ResourceName))
+		}
+		if err == nil {
+			err = h.alterResource(store, request, asked.ResourceType, asked.ResourceName, body.ValidateOnly,
+				func(map[string]string) (map[string]string, error) { return overrides, nil })
+		}
+		answer := kmsg.NewAlterConfigsResponseResource()
+		answer.ResourceType, answer.ResourceName = asked.ResourceType, asked.ResourceName
+		answer.ErrorCode, answer.ErrorMessage = h.code(err), refusal.Message(err)
+		response.Resources = append(response.Resources, answer)
+	}
+	request.Reply(response)
 }
 
 // distinctKeys refuses duplicate keys.
@@ -75,17 +73,17 @@ func distinctKeys(count int, name func(int) string) error {
 }
 
 // alterResource calls edit with a resource's overrides, checks the result and writes it.
-func (h *configHandlers) alterResource(request *wire.Request, kind kmsg.ConfigResourceType, name string, validateOnly bool, edit ConfigEdit) (err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+func (h *configHandlers) alterResource(store Store, request *wire.Request, kind kmsg.ConfigResourceType, name string, validateOnly bool, edit ConfigEdit) (err error) {
+	ctx, cancel := h.storeContext()
 	defer cancel()
 	var changes string
 	noting := noteChanges(kind, edit, &changes)
 	switch kind {
 	case kmsg.ConfigResourceTypeTopic:
-		err = h.alterTopicConfig(ctx, name, validateOnly, noting)
+		err = h.alterTopicConfig(ctx, store, name, validateOnly, noting)
 	case kmsg.ConfigResourceTypeBroker:
 		named, _ := edit(nil) // if this fails, so does the edit of the present settings
-		err = h.alterBrokerConfig(ctx, name, validateOnly, noting, named)
+		err = h.alterBrokerConfig(ctx, store, name, validateOnly, noting, named)
 	default:
 		return refusal.New(kerr.InvalidRequest, "AlterConfigs is only supported for topics and brokers, but resource type is %v", kind)
 	}
@@ -95,11 +93,11 @@ func (h *configHandlers) alterResource(request *wire.Request, kind kmsg.ConfigRe
 	return err
 }
 
-func (h *configHandlers) alterTopicConfig(ctx context.Context, topic string, validateOnly bool, edit ConfigEdit) error {
+func (h *configHandlers) alterTopicConfig(ctx context.Context, store Store, topic string, validateOnly bool, edit ConfigEdit) error {
 	if topic == "" {
 		return refusal.New(kerr.InvalidRequest, "Default topic resources are not allowed.")
 	}
-	if exists, err := h.hasTopic(ctx, topic); err != nil {
+	if exists, err := h.hasTopic(ctx, store, topic); err != nil {
 		return err
 	} else if !exists {
 		if _, err := edit(nil); err != nil {
@@ -107,7 +105,7 @@ func (h *configHandlers) alterTopicConfig(ctx context.Context, topic string, val
 		}
 		return refusal.New(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", topic)
 	}
-	return h.store.AlterTopicConfig(ctx, topic, validateOnly, func(current map[string]string) (map[string]string, error) {
+	return store.AlterTopicConfig(ctx, topic, validateOnly, func(current map[string]string) (map[string]string, error) {
 		stored := maps.Clone(current)
 		next, err := edit(current)
 		if err != nil {
@@ -120,7 +118,7 @@ func (h *configHandlers) alterTopicConfig(ctx context.Context, topic string, val
 	})
 }
 
-func (h *configHandlers) alterBrokerConfig(ctx context.Context, name string, validateOnly bool, edit ConfigEdit, named map[string]string) error {
+func (h *configHandlers) alterBrokerConfig(ctx context.Context, store Store, name string, validateOnly bool, edit ConfigEdit, named map[string]string) error {
 	id := cluster.NoBroker // the cluster-wide default
 	if name != "" {
 		number, err := strconv.ParseInt(name, 10, 32)
@@ -133,7 +131,7 @@ func (h *configHandlers) alterBrokerConfig(ctx context.Context, name string, val
 		id = h.id
 	}
 	var moved []cluster.Endpoint // nil: the broker keeps its addresses
-	err := h.store.AlterBrokerConfig(ctx, id, validateOnly, func(current map[string]string) (map[string]string, error) {
+	err := store.AlterBrokerConfig(ctx, id, validateOnly, func(current map[string]string) (map[string]string, error) {
 		next, err := edit(current)
 		if err != nil {
 			return nil, err

@@ -24,44 +24,42 @@ import (
 // by its watch. The response waits until this broker's metadata has the new leaders.
 
 func (h *topicAdmin) createPartitionsAPI() api {
-	return api{key: 37, max: 3, handle: h.handleCreatePartitions}
+	return api{key: 37, max: 3, administer: h.handleCreatePartitions, controller: true}
 }
 
-func (h *topicAdmin) handleCreatePartitions(request *wire.Request) {
+func (h *topicAdmin) handleCreatePartitions(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.CreatePartitionsRequest)
 	response := respond[*kmsg.CreatePartitionsResponse](request)
-	go func() {
-		timeout := time.Duration(body.TimeoutMillis) * time.Millisecond
-		ctx, cancel := context.WithTimeout(context.Background(), max(timeout, h.config.RequestTimeout))
-		defer cancel()
-		grown := map[string]int32{}   // topics to wait for, with their new counts
-		answered := map[string]bool{} // one answer for each name
-		quota := h.quotas.mutationsOf(request, 3)
-		for i := range body.Topics {
-			asked := &body.Topics[i]
-			if answered[asked.Topic] {
-				continue
-			}
-			answered[asked.Topic] = true
-			err := h.growTopic(ctx, request, body, asked, quota)
-			message := refusal.Message(err)
-			if errors.Is(err, kerr.NotController) {
-				message = nil
-			}
-			if err == nil && !body.ValidateOnly {
-				grown[asked.Topic] = asked.Count
-			}
-			answer := kmsg.CreatePartitionsResponseTopic{Topic: asked.Topic, ErrorCode: h.code(err), ErrorMessage: message}
-			response.Topics = append(response.Topics, answer)
+	timeout := time.Duration(body.TimeoutMillis) * time.Millisecond
+	ctx, cancel := context.WithTimeout(context.Background(), max(timeout, h.config.RequestTimeout))
+	defer cancel()
+	grown := map[string]int32{}   // topics to wait for, with their new counts
+	answered := map[string]bool{} // one answer for each name
+	quota := h.quotas.mutationsOf(request, 3)
+	for i := range body.Topics {
+		asked := &body.Topics[i]
+		if answered[asked.Topic] {
+			continue
 		}
-		h.awaitPartitions(timeout, grown, response)
-		request.Reply(response)
-	}()
+		answered[asked.Topic] = true
+		err := h.growTopic(ctx, store, request, body, asked, quota)
+		message := refusal.Message(err)
+		if errors.Is(err, kerr.NotController) {
+			message = nil
+		}
+		if err == nil && !body.ValidateOnly {
+			grown[asked.Topic] = asked.Count
+		}
+		answer := kmsg.CreatePartitionsResponseTopic{Topic: asked.Topic, ErrorCode: h.code(err), ErrorMessage: message}
+		response.Topics = append(response.Topics, answer)
+	}
+	h.awaitPartitions(timeout, grown, response)
+	request.Reply(response)
 }
 
 // growTopic checks one topic of the request and writes its new assignment.
 func (h *topicAdmin) growTopic(
-	ctx context.Context, request *wire.Request, body *kmsg.CreatePartitionsRequest, asked *kmsg.CreatePartitionsRequestTopic, quota *mutations,
+	ctx context.Context, store Store, request *wire.Request, body *kmsg.CreatePartitionsRequest, asked *kmsg.CreatePartitionsRequestTopic, quota *mutations,
 ) error {
 	if !h.controls() {
 		return kerr.NotController
@@ -80,17 +78,38 @@ func (h *topicAdmin) growTopic(
 	if err := cmp.Or(h.may(request, access.Alter, access.Topic(asked.Topic)), h.mayChange(asked.Topic)); err != nil {
 		return err
 	}
-	marked, err := h.store.TopicsMarkedDeleted(ctx)
+	marked, err := store.TopicsMarkedDeleted(ctx)
 	if err != nil {
 		return err
 	}
 	if slices.Contains(marked, asked.Topic) {
 		return refusal.New(kerr.InvalidTopicException, "The topic is queued for deletion.")
 	}
-	assignment, err := h.store.TopicAssignment(ctx, asked.Topic)
-	if err != nil {
-		return err
+	if body.ValidateOnly {
+		assignment, err := store.TopicAssignment(ctx, asked.Topic)
+		if err != nil {
+			return err
+		}
+		return h.addPartitions(ctx, store, asked, &assignment)
 	}
+	accepted := false
+	err = store.AlterTopicAssignment(ctx, asked.Topic, func(assignment *cluster.TopicAssignment) error {
+		old := len(assignment.Partitions)
+		if err := h.addPartitions(ctx, store, asked, assignment); err != nil || accepted {
+			return err
+		}
+		err := quota.spend(len(assignment.Partitions) - old)
+		accepted = err == nil
+		return err
+	})
+	if accepted {
+		h.audit(request, err, "add partitions", "topic", asked.Topic, "partitions", asked.Count)
+	}
+	return err
+}
+
+// addPartitions makes an assignment as long as the request asks.
+func (h *topicAdmin) addPartitions(ctx context.Context, store Store, asked *kmsg.CreatePartitionsRequestTopic, assignment *cluster.TopicAssignment) error {
 	if len(assignment.Partitions) == 0 {
 		return refusal.New(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", asked.Topic)
 	}
@@ -98,24 +117,16 @@ func (h *topicAdmin) growTopic(
 		return refusal.New(kerr.InvalidTopicException, "Cannot add partitions to %s: its records are divided by the "+
 			"number of its partitions, so %s could no longer be found.", asked.Topic, keys)
 	}
-	added, err := h.addedPartitions(ctx, asked, &assignment)
+	added, err := h.addedPartitions(ctx, store, asked, assignment)
 	if err != nil {
 		return err
 	}
 	maps.Copy(assignment.Partitions, added)
-	if err := h.store.CheckTopicSize(&cluster.NewTopic{Name: asked.Topic, Assignment: assignment}); err != nil || body.ValidateOnly {
-		return err
-	}
-	if err := quota.spend(len(added)); err != nil {
-		return err
-	}
-	err = h.store.SetTopicAssignment(ctx, asked.Topic, &assignment)
-	h.audit(request, err, "add partitions", "topic", asked.Topic, "partitions", asked.Count)
-	return err
+	return store.CheckTopicSize(&cluster.NewTopic{Name: asked.Topic, Assignment: *assignment})
 }
 
 func (h *topicAdmin) addedPartitions(
-	ctx context.Context, asked *kmsg.CreatePartitionsRequestTopic, assignment *cluster.TopicAssignment,
+	ctx context.Context, store Store, asked *kmsg.CreatePartitionsRequestTopic, assignment *cluster.TopicAssignment,
 ) (map[int32]cluster.Assignment, error) {
 	old := int32(len(assignment.Partitions))
 	for _, p := range assignment.Partitions {
@@ -132,11 +143,11 @@ func (h *topicAdmin) addedPartitions(
 	if err := checkPartitionCount(int64(asked.Count) - int64(old)); err != nil {
 		return nil, err
 	}
-	live, err := h.store.LiveBrokers(ctx)
+	live, err := store.LiveBrokers(ctx)
 	if err != nil {
 		return nil, err
 	}
-	cordoned, err := h.store.Cordoned(ctx)
+	cordoned, err := store.Cordoned(ctx)
 	if err != nil {
 		return nil, err
 	}

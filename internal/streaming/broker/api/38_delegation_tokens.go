@@ -1,7 +1,7 @@
 package api
 
 import (
-	"context"
+	"crypto/hmac"
 	"crypto/rand"
 	"slices"
 	"time"
@@ -22,14 +22,14 @@ import (
 
 type tokenHandlers struct {
 	*node
-	tokens TokenStore
+	tokens Tokens
 }
 
-func (h *tokenHandlers) createTokenAPI() api { return api{key: 38, max: 3, handle: h.handleCreate} }
-func (h *tokenHandlers) renewTokenAPI() api  { return api{key: 39, max: 2, handle: h.handleRenew} }
-func (h *tokenHandlers) expireTokenAPI() api { return api{key: 40, max: 2, handle: h.handleExpire} }
+func (h *tokenHandlers) createTokenAPI() api { return api{key: 38, max: 3, administer: h.handleCreate} }
+func (h *tokenHandlers) renewTokenAPI() api  { return api{key: 39, max: 2, administer: h.handleRenew} }
+func (h *tokenHandlers) expireTokenAPI() api { return api{key: 40, max: 2, administer: h.handleExpire} }
 func (h *tokenHandlers) describeTokensAPI() api {
-	return api{key: 41, max: 3, handle: h.handleDescribe}
+	return api{key: 41, max: 3, administer: h.handleDescribe}
 }
 
 // check returns why a client may not use these APIs, or nil. It must have proved who it is, and not
@@ -44,30 +44,28 @@ func (h *tokenHandlers) check(request *wire.Request) error {
 	return nil
 }
 
-func (h *tokenHandlers) handleCreate(request *wire.Request) {
+func (h *tokenHandlers) handleCreate(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.CreateDelegationTokenRequest)
 	response := respond[*kmsg.CreateDelegationTokenResponse](request)
-	go func() {
-		token := access.Token{Owner: request.Principal, Requester: request.Principal, IssueMs: -1, ExpiryMs: -1, MaxMs: -1}
-		if name := textOrEmpty(body.OwnerPrincipalName); name != "" {
-			token.Owner = access.Principal{Type: textOrEmpty(body.OwnerPrincipalType), Name: name}
-		}
-		response.HMAC = []byte{}
-		if created, err := h.create(request, token); err != nil {
-			response.ErrorCode = h.code(err)
-		} else {
-			token, response.HMAC = created, h.tokens.Password(created.ID)
-		}
-		response.PrincipalType, response.PrincipalName = token.Owner.Type, token.Owner.Name
-		response.TokenRequesterPrincipalType, response.TokenRequesterPrincipalName = token.Requester.Type, token.Requester.Name
-		response.IssueTimestamp, response.ExpiryTimestamp, response.MaxTimestamp = token.IssueMs, token.ExpiryMs, token.MaxMs
-		response.TokenID = token.ID
-		request.Reply(response)
-	}()
+	token := access.Token{Owner: request.Principal, Requester: request.Principal, IssueMs: -1, ExpiryMs: -1, MaxMs: -1}
+	if name := textOrEmpty(body.OwnerPrincipalName); name != "" {
+		token.Owner = access.Principal{Type: textOrEmpty(body.OwnerPrincipalType), Name: name}
+	}
+	response.HMAC = []byte{}
+	if created, err := h.create(store, request, token); err != nil {
+		response.ErrorCode = h.code(err)
+	} else {
+		token, response.HMAC = created, h.tokens.Password(created.ID)
+	}
+	response.PrincipalType, response.PrincipalName = token.Owner.Type, token.Owner.Name
+	response.TokenRequesterPrincipalType, response.TokenRequesterPrincipalName = token.Requester.Type, token.Requester.Name
+	response.IssueTimestamp, response.ExpiryTimestamp, response.MaxTimestamp = token.IssueMs, token.ExpiryMs, token.MaxMs
+	response.TokenID = token.ID
+	request.Reply(response)
 }
 
 // create completes a token that has an owner and a requester, and stores it.
-func (h *tokenHandlers) create(request *wire.Request, token access.Token) (access.Token, error) {
+func (h *tokenHandlers) create(store Store, request *wire.Request, token access.Token) (access.Token, error) {
 	if err := h.check(request); err != nil {
 		return token, err
 	}
@@ -88,86 +86,90 @@ func (h *tokenHandlers) create(request *wire.Request, token access.Token) (acces
 	token.ID, token.IssueMs = rand.Text(), time.Now().UnixMilli()
 	token.MaxMs = token.IssueMs + lifetime
 	token.ExpiryMs = token.IssueMs + min(lifetime, h.config.DelegationTokens.Expiry.Milliseconds())
-	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	ctx, cancel := h.storeContext()
 	defer cancel()
-	err := h.tokens.Create(ctx, &token)
+	err := store.CreateToken(ctx, &token)
 	h.audit(request, err, "create token", "token", token.ID, "owner", token.Owner.String())
 	return token, err
 }
 
-func (h *tokenHandlers) handleRenew(request *wire.Request) {
+func (h *tokenHandlers) handleRenew(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.RenewDelegationTokenRequest)
 	response := respond[*kmsg.RenewDelegationTokenResponse](request)
 	period := body.RenewTimeMillis
 	if period < 0 {
 		period = h.config.DelegationTokens.Expiry.Milliseconds()
 	}
-	go func() {
-		expiry, err := h.setExpiry(request, body.HMAC, period)
-		response.ExpiryTimestamp, response.ErrorCode = expiry, h.code(err)
-		request.Reply(response)
-	}()
+	expiry, err := h.setExpiry(store, request, body.HMAC, period)
+	response.ExpiryTimestamp, response.ErrorCode = expiry, h.code(err)
+	request.Reply(response)
 }
 
-func (h *tokenHandlers) handleExpire(request *wire.Request) {
+func (h *tokenHandlers) handleExpire(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.ExpireDelegationTokenRequest)
 	response := respond[*kmsg.ExpireDelegationTokenResponse](request)
-	go func() {
-		expiry, err := h.setExpiry(request, body.HMAC, body.ExpiryPeriodMillis)
-		response.ExpiryTimestamp, response.ErrorCode = expiry, h.code(err)
-		request.Reply(response)
-	}()
+	expiry, err := h.setExpiry(store, request, body.HMAC, body.ExpiryPeriodMillis)
+	response.ExpiryTimestamp, response.ErrorCode = expiry, h.code(err)
+	request.Reply(response)
 }
 
 // setExpiry lets the token with a password expire after a period, or deletes it if the period is
 // negative. It returns the time of expiry, or -1 with an error. All times are in milliseconds.
-func (h *tokenHandlers) setExpiry(request *wire.Request, password []byte, period int64) (int64, error) {
+func (h *tokenHandlers) setExpiry(store Store, request *wire.Request, password []byte, period int64) (int64, error) {
 	if err := h.check(request); err != nil {
 		return -1, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	ctx, cancel := h.storeContext()
 	defer cancel()
-	token, err := h.tokens.Find(ctx, password)
-	now, change := time.Now().UnixMilli(), h.tokens.Update
-	switch {
-	case err != nil:
-		return -1, err
-	case token.Owner != request.Principal && !slices.Contains(token.Renewers, request.Principal):
-		return -1, kerr.DelegationTokenOwnerMismatch
-	case period < 0:
-		token.ExpiryMs, change = now, h.tokens.Delete
-	case token.ExpiryMs < now:
-		return -1, kerr.DelegationTokenExpired
-	default:
-		token.ExpiryMs = now + min(period, token.MaxMs-now)
-	}
-	err = change(ctx, &token)
-	h.audit(request, err, "set expiry of token", "token", token.ID, "owner", token.Owner.String(), "expiry", time.UnixMilli(token.ExpiryMs))
+	ids, err := store.TokenIDs(ctx)
 	if err != nil {
 		return -1, err
 	}
-	return token.ExpiryMs, nil
+	at := slices.IndexFunc(ids, func(id string) bool { return hmac.Equal(h.tokens.Password(id), password) })
+	if at < 0 {
+		return -1, kerr.DelegationTokenNotFound
+	}
+	var changed *access.Token // nil unless the client may change it
+	err = store.AlterToken(ctx, ids[at], func(token *access.Token) (keep bool, err error) {
+		switch now := time.Now().UnixMilli(); {
+		case token.Owner != request.Principal && !slices.Contains(token.Renewers, request.Principal):
+			return false, kerr.DelegationTokenOwnerMismatch
+		case period < 0:
+			token.ExpiryMs = now
+		case token.ExpiryMs < now:
+			return false, kerr.DelegationTokenExpired
+		default:
+			token.ExpiryMs = now + min(period, token.MaxMs-now)
+		}
+		changed = token
+		return period >= 0, nil
+	})
+	if changed != nil {
+		h.audit(request, err, "set expiry of token", "token", changed.ID, "owner", changed.Owner.String(), "expiry", time.UnixMilli(changed.ExpiryMs))
+	}
+	if err != nil {
+		return -1, err
+	}
+	return changed.ExpiryMs, nil
 }
 
-func (h *tokenHandlers) handleDescribe(request *wire.Request) {
+func (h *tokenHandlers) handleDescribe(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.DescribeDelegationTokenRequest)
 	response := respond[*kmsg.DescribeDelegationTokenResponse](request)
-	go func() {
-		defer request.Reply(response)
-		ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
-		defer cancel()
-		err := h.check(request)
-		var tokens []access.Token
-		if err == nil && (body.Owners == nil || len(body.Owners) > 0) {
-			tokens, err = h.tokens.All(ctx)
+	defer request.Reply(response)
+	ctx, cancel := h.storeContext()
+	defer cancel()
+	err := h.check(request)
+	var tokens []access.Token
+	if err == nil && (body.Owners == nil || len(body.Owners) > 0) {
+		tokens, err = store.Tokens(ctx)
+	}
+	response.ErrorCode = h.code(err)
+	for i := range tokens {
+		if h.shows(request, &tokens[i]) {
+			response.TokenDetails = append(response.TokenDetails, h.describe(&tokens[i]))
 		}
-		response.ErrorCode = h.code(err)
-		for i := range tokens {
-			if h.shows(request, &tokens[i]) {
-				response.TokenDetails = append(response.TokenDetails, h.describe(&tokens[i]))
-			}
-		}
-	}()
+	}
 }
 
 // shows reports whether a client asks for a token, and may see it.

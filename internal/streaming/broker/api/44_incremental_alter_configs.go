@@ -19,34 +19,32 @@ import (
 // as AlterConfigs.
 
 func (h *configHandlers) incrementalAlterConfigsAPI() api {
-	return api{key: 44, max: 1, handle: h.handleIncrementalAlterConfigs}
+	return api{key: 44, max: 1, administer: h.handleIncrementalAlterConfigs}
 }
 
-func (h *configHandlers) handleIncrementalAlterConfigs(request *wire.Request) {
+func (h *configHandlers) handleIncrementalAlterConfigs(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.IncrementalAlterConfigsRequest)
-	go func() { // it waits for the ensemble
-		response := respond[*kmsg.IncrementalAlterConfigsResponse](request)
-		for i := range body.Resources {
-			asked := &body.Resources[i]
-			err := checkEdits(body, asked)
-			if err == nil {
-				err = h.may(request, access.AlterConfigs, configured(asked.ResourceType, asked.ResourceName))
-			}
-			switch {
-			case err != nil:
-			case asked.ResourceType == kmsg.ConfigResourceTypeBrokerLogger:
-				err = h.alterLoggers(request, asked, body.ValidateOnly)
-			default:
-				err = h.alterResource(request, asked.ResourceType, asked.ResourceName, body.ValidateOnly,
-					func(current map[string]string) (map[string]string, error) { return h.editConfig(asked, current) })
-			}
-			answer := kmsg.NewIncrementalAlterConfigsResponseResource()
-			answer.ResourceType, answer.ResourceName = asked.ResourceType, asked.ResourceName
-			answer.ErrorCode, answer.ErrorMessage = h.code(err), refusal.Message(err)
-			response.Resources = append(response.Resources, answer)
+	response := respond[*kmsg.IncrementalAlterConfigsResponse](request)
+	for i := range body.Resources {
+		asked := &body.Resources[i]
+		err := checkEdits(body, asked)
+		if err == nil {
+			err = h.may(request, access.AlterConfigs, configured(asked.ResourceType, asked.ResourceName))
 		}
-		request.Reply(response)
-	}()
+		switch {
+		case err != nil:
+		case asked.ResourceType == kmsg.ConfigResourceTypeBrokerLogger:
+			err = h.alterLoggers(request, asked, body.ValidateOnly)
+		default:
+			err = h.alterResource(store, request, asked.ResourceType, asked.ResourceName, body.ValidateOnly,
+				func(current map[string]string) (map[string]string, error) { return h.editConfig(asked, current) })
+		}
+		answer := kmsg.NewIncrementalAlterConfigsResponseResource()
+		answer.ResourceType, answer.ResourceName = asked.ResourceType, asked.ResourceName
+		answer.ErrorCode, answer.ErrorMessage = h.code(err), refusal.Message(err)
+		response.Resources = append(response.Resources, answer)
+	}
+	request.Reply(response)
 }
 
 // checkEdits checks the part of the request about one resource, without its present configuration.

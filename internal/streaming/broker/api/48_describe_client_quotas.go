@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"errors"
 	"strconv"
 
@@ -23,7 +22,7 @@ type quotaHandlers struct {
 }
 
 func (h *quotaHandlers) describeQuotasAPI() api {
-	return api{key: 48, max: 1, handle: h.handleDescribeQuotas, needs: onCluster(access.DescribeConfigs), refuse: refuseDescribeQuotas}
+	return api{key: 48, max: 1, administer: h.handleDescribeQuotas, needs: onCluster(access.DescribeConfigs), refuse: refuseDescribeQuotas}
 }
 
 func refuseDescribeQuotas(request *wire.Request, err error) {
@@ -32,21 +31,19 @@ func refuseDescribeQuotas(request *wire.Request, err error) {
 	request.Reply(response)
 }
 
-func (h *quotaHandlers) handleDescribeQuotas(request *wire.Request) {
+func (h *quotaHandlers) handleDescribeQuotas(request *wire.Request, store Store) {
 	filter, err := quotaFilterOf(request.Body.(*kmsg.DescribeClientQuotasRequest))
 	if err != nil {
 		refuseDescribeQuotas(request, err)
 		return
 	}
-	go func() { // it waits for the ensemble
-		response := respond[*kmsg.DescribeClientQuotasResponse](request)
-		entries, err := h.describeQuotas(filter)
-		response.ErrorCode, response.ErrorMessage, response.Entries = h.code(err), refusal.Message(err), entries
-		if err == nil {
-			response.ErrorMessage = new(string) // Kafka's default is not null
-		}
-		request.Reply(response)
-	}()
+	response := respond[*kmsg.DescribeClientQuotasResponse](request)
+	entries, err := h.describeQuotas(store, filter)
+	response.ErrorCode, response.ErrorMessage, response.Entries = h.code(err), refusal.Message(err), entries
+	if err == nil {
+		response.ErrorMessage = new(string) // Kafka's default is not null
+	}
+	request.Reply(response)
 }
 
 // quotaFilter has the wanted names by type. With strict, an entity must not have other types.
@@ -111,11 +108,11 @@ func (f *quotaFilter) matches(entity quota.Names) bool {
 	return !f.strict || len(entity) == len(f.wanted)
 }
 
-func (h *quotaHandlers) describeQuotas(filter quotaFilter) ([]kmsg.DescribeClientQuotasResponseEntry, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+func (h *quotaHandlers) describeQuotas(store Store, filter quotaFilter) ([]kmsg.DescribeClientQuotasResponseEntry, error) {
+	ctx, cancel := h.storeContext()
 	defer cancel()
 	entries := []kmsg.DescribeClientQuotasResponseEntry{} // null only with an error
-	err := h.store.EachClientConfig(ctx, func(entity quota.Names, settings map[string]string) {
+	err := store.EachClientConfig(ctx, func(entity quota.Names, settings map[string]string) {
 		entry := kmsg.NewDescribeClientQuotasResponseEntry()
 		for key := range quotasOf(entity) {
 			if value, err := strconv.ParseFloat(settings[key], 64); err == nil {

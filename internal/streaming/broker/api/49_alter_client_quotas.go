@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"math"
 	"slices"
@@ -22,7 +21,7 @@ import (
 // ids and addresses. Any broker writes them to ZooKeeper, from where all brokers read them.
 
 func (h *quotaHandlers) alterQuotasAPI() api {
-	return api{key: 49, max: 1, handle: h.handleAlterQuotas, needs: onCluster(access.AlterConfigs), refuse: refuseAlterQuotas}
+	return api{key: 49, max: 1, administer: h.handleAlterQuotas, needs: onCluster(access.AlterConfigs), refuse: refuseAlterQuotas}
 }
 
 // refuseAlterQuotas returns the same error for each entity of the request.
@@ -51,28 +50,26 @@ func askedEntity(asked *kmsg.AlterClientQuotasRequestEntry) quota.Names {
 	return entity
 }
 
-func (h *quotaHandlers) handleAlterQuotas(request *wire.Request) {
+func (h *quotaHandlers) handleAlterQuotas(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.AlterClientQuotasRequest)
-	go func() { // it waits for the ensemble
-		response := respond[*kmsg.AlterClientQuotasResponse](request)
-		answered := map[string]int{} // an entity gets one answer, about its last entry
-		for i := range body.Entries {
-			entity := askedEntity(&body.Entries[i])
-			err := h.alterQuota(entity, body.Entries[i].Ops, body.ValidateOnly)
-			if !body.ValidateOnly {
-				h.auditQuota(request, err, &body.Entries[i])
-			}
-			h.code(err) // logs it if it is unexpected
-			answer := alteredQuota(entity, err)
-			if at, again := answered[entityKey(entity)]; again {
-				response.Entries[at] = answer
-				continue
-			}
-			answered[entityKey(entity)] = len(response.Entries)
-			response.Entries = append(response.Entries, answer)
+	response := respond[*kmsg.AlterClientQuotasResponse](request)
+	answered := map[string]int{} // an entity gets one answer, about its last entry
+	for i := range body.Entries {
+		entity := askedEntity(&body.Entries[i])
+		err := h.alterQuota(store, entity, body.Entries[i].Ops, body.ValidateOnly)
+		if !body.ValidateOnly {
+			h.auditQuota(request, err, &body.Entries[i])
 		}
-		request.Reply(response)
-	}()
+		h.code(err) // logs it if it is unexpected
+		answer := alteredQuota(entity, err)
+		if at, again := answered[entityKey(entity)]; again {
+			response.Entries[at] = answer
+			continue
+		}
+		answered[entityKey(entity)] = len(response.Entries)
+		response.Entries = append(response.Entries, answer)
+	}
+	request.Reply(response)
 }
 
 func (h *quotaHandlers) auditQuota(request *wire.Request, err error, entry *kmsg.AlterClientQuotasRequestEntry) {
@@ -104,18 +101,18 @@ func entityKey(e quota.Names) string {
 }
 
 // alterQuota carries out all operations on an entity's quotas, or none.
-func (h *quotaHandlers) alterQuota(entity quota.Names, ops []kmsg.AlterClientQuotasRequestEntryOp, validateOnly bool) error {
+func (h *quotaHandlers) alterQuota(store Store, entity quota.Names, ops []kmsg.AlterClientQuotasRequestEntryOp, validateOnly bool) error {
 	if err := checkEntity(entity); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	ctx, cancel := h.storeContext()
 	defer cancel()
 	if address := entity[quota.AddressType]; address != nil {
 		if _, err := quota.Resolve(ctx, *address); err != nil {
 			return refusal.Wrap(kerr.InvalidRequest, err)
 		}
 	}
-	return h.store.AlterClientConfig(ctx, entity, validateOnly, func(settings map[string]string) (_ map[string]string, err error) {
+	return store.AlterClientConfig(ctx, entity, validateOnly, func(settings map[string]string) (_ map[string]string, err error) {
 		for _, op := range ops {
 			if op.Remove {
 				delete(settings, op.Key)

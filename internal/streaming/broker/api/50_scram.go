@@ -31,10 +31,10 @@ type userHandlers struct {
 }
 
 func (h *userHandlers) describeUsersAPI() api {
-	return api{key: 50, max: 0, handle: h.handleDescribeUsers, needs: onCluster(access.Describe)}
+	return api{key: 50, max: 0, administer: h.handleDescribeUsers, needs: onCluster(access.Describe)}
 }
 func (h *userHandlers) alterUsersAPI() api {
-	return api{key: 51, max: 0, handle: h.handleAlterUsers, needs: onCluster(access.Alter), refuse: refuseAlterUsers}
+	return api{key: 51, max: 0, administer: h.handleAlterUsers, controller: true, needs: onCluster(access.Alter), refuse: refuseAlterUsers}
 }
 
 // mechanisms has the SCRAM mechanisms by their number in Kafka's protocol (ScramMechanism).
@@ -46,40 +46,38 @@ const (
 	saltedKeyBytes = 64 // the longest salted password, a SHA-512 hash
 )
 
-func (h *userHandlers) handleDescribeUsers(request *wire.Request) {
+func (h *userHandlers) handleDescribeUsers(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.DescribeUserSCRAMCredentialsRequest)
 	response := respond[*kmsg.DescribeUserSCRAMCredentialsResponse](request)
 	response.ErrorMessage = new(string) // Kafka's default is not null
-	go func() {
-		defer request.Reply(response)
-		ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
-		defer cancel()
-		var names []string
-		for _, user := range body.Users {
-			names = append(names, user.Name)
+	defer request.Reply(response)
+	ctx, cancel := h.storeContext()
+	defer cancel()
+	var names []string
+	for _, user := range body.Users {
+		names = append(names, user.Name)
+	}
+	if len(body.Users) == 0 { // all: Java's client sends an empty list
+		var err error
+		if names, err = store.Users(ctx); err != nil {
+			response.ErrorCode, response.ErrorMessage = h.code(err), refusal.Message(err)
+			return
 		}
-		if len(body.Users) == 0 { // all: Java's client sends an empty list
-			var err error
-			if names, err = h.store.Users(ctx); err != nil {
-				response.ErrorCode, response.ErrorMessage = h.code(err), refusal.Message(err)
-				return
-			}
+	}
+	times := map[string]int{}
+	for _, name := range names {
+		times[name]++
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if times[name] > 1 && name != "" {
+			response.Results = append(response.Results, userWithError(name,
+				refusal.New(kerr.DuplicateResource, "Cannot describe SCRAM credentials for the same user twice in a single request: %s", name)))
+			continue
 		}
-		times := map[string]int{}
-		for _, name := range names {
-			times[name]++
+		if result, listed := h.describe(ctx, store, name); listed || body.Users != nil {
+			response.Results = append(response.Results, result)
 		}
-		for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-			if times[name] > 1 && name != "" {
-				response.Results = append(response.Results, userWithError(name,
-					refusal.New(kerr.DuplicateResource, "Cannot describe SCRAM credentials for the same user twice in a single request: %s", name)))
-				continue
-			}
-			if result, listed := h.describe(ctx, name); listed || body.Users != nil {
-				response.Results = append(response.Results, result)
-			}
-		}
-	}()
+	}
 }
 
 func userWithError(name string, err error) kmsg.DescribeUserSCRAMCredentialsResponseResult {
@@ -88,13 +86,13 @@ func userWithError(name string, err error) kmsg.DescribeUserSCRAMCredentialsResp
 }
 
 // describe returns the mechanisms for which a user has keys. listed is false if there are none.
-func (h *userHandlers) describe(ctx context.Context, name string) (result kmsg.DescribeUserSCRAMCredentialsResponseResult, listed bool) {
+func (h *userHandlers) describe(ctx context.Context, store Store, name string) (result kmsg.DescribeUserSCRAMCredentialsResponseResult, listed bool) {
 	if name == "" {
 		return userWithError(name, refusal.New(kerr.ResourceNotFound, "Username must not be empty")), false
 	}
 	result = kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
 	result.User, result.ErrorMessage = name, new(string)
-	config, err := h.store.ClientConfig(ctx, quota.Names{quota.UserType: &name})
+	config, err := store.ClientConfig(ctx, quota.Names{quota.UserType: &name})
 	for number := int8(1); err == nil && number <= int8(len(mechanisms)); number++ {
 		if value, found := config[mechanisms[number]]; found {
 			keys, _ := authentication.DecodeKeys(value)
@@ -139,25 +137,23 @@ func usersOf(body *kmsg.AlterUserSCRAMCredentialsRequest) (names []string) {
 	return names
 }
 
-func (h *userHandlers) handleAlterUsers(request *wire.Request) {
+func (h *userHandlers) handleAlterUsers(request *wire.Request, store Store) {
 	if !h.active() {
 		refuseAlterUsers(request, kerr.NotController)
 		return
 	}
 	body := request.Body.(*kmsg.AlterUserSCRAMCredentialsRequest)
 	response := respond[*kmsg.AlterUserSCRAMCredentialsResponse](request)
-	go func() {
-		for _, name := range usersOf(body) {
-			result := kmsg.AlterUserSCRAMCredentialsResponseResult{User: name, ErrorMessage: new(string)}
-			err := h.alter(name, body)
-			h.auditUser(request, err, name, body)
-			if err != nil {
-				result.ErrorCode, result.ErrorMessage = h.code(err), refusal.Message(err)
-			}
-			response.Results = append(response.Results, result)
+	for _, name := range usersOf(body) {
+		result := kmsg.AlterUserSCRAMCredentialsResponseResult{User: name, ErrorMessage: new(string)}
+		err := h.alter(store, name, body)
+		h.auditUser(request, err, name, body)
+		if err != nil {
+			result.ErrorCode, result.ErrorMessage = h.code(err), refusal.Message(err)
 		}
-		request.Reply(response)
-	}()
+		response.Results = append(response.Results, result)
+	}
+	request.Reply(response)
 }
 
 func (h *userHandlers) auditUser(request *wire.Request, err error, name string, body *kmsg.AlterUserSCRAMCredentialsRequest) {
@@ -174,13 +170,13 @@ func (h *userHandlers) auditUser(request *wire.Request, err error, name string, 
 }
 
 // alter carries out all alterations of a user, or none.
-func (h *userHandlers) alter(name string, body *kmsg.AlterUserSCRAMCredentialsRequest) error {
+func (h *userHandlers) alter(store Store, name string, body *kmsg.AlterUserSCRAMCredentialsRequest) error {
 	if err := checkUser(name, body); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	ctx, cancel := h.storeContext()
 	defer cancel()
-	return h.store.AlterClientConfig(ctx, quota.Names{quota.UserType: &name}, false, func(config map[string]string) (map[string]string, error) {
+	return store.AlterClientConfig(ctx, quota.Names{quota.UserType: &name}, false, func(config map[string]string) (map[string]string, error) {
 		for _, d := range body.Deletions {
 			if d.Name != name {
 				continue

@@ -7,6 +7,9 @@ import "understudy/internal/streaming/wire"
 type api struct {
 	key, min, max int16 // the versions min to max
 	handle        func(*wire.Request)
+	// administer replaces handle for requests that use the ensemble. It runs as a task, and gets the request's store.
+	administer func(*wire.Request, Store)
+	controller bool // with administer: the controller serves it, so the writes are fenced
 
 	needs  permission                 // checked before the request is handled; nil: the handler checks
 	refuse func(*wire.Request, error) // sends the refusal; nil: the response has one error code

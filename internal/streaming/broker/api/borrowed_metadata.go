@@ -86,11 +86,11 @@ func (h *clusterHandlers) hasAllTopics(ctx context.Context, lender cluster.Broke
 }
 
 // hasTopic asks the ensemble if this broker's own metadata may be outdated.
-func (h *configHandlers) hasTopic(ctx context.Context, topic string) (bool, error) {
+func (h *configHandlers) hasTopic(ctx context.Context, store Store, topic string) (bool, error) {
 	if valid := topics.ValidateName(topic) == nil; !valid || !h.outdated() {
 		return h.metadata.Image().Topic(topic) != nil, nil
 	}
-	assignment, err := h.store.TopicAssignment(ctx, topic)
+	assignment, err := store.TopicAssignment(ctx, topic)
 	return len(assignment.Partitions) > 0, err
 }
 

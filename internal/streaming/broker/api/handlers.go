@@ -93,12 +93,13 @@ type node struct {
 	wayBack  func() *interbroker.WayBack
 
 	authorizer access.Authorizer
-	store      Store
 	layers     func() config.BrokerLayers
 	autoCreate func(topics []string, created func(topic string), answer func(errs map[string]error))
 	senders    Senders
 	mixed      MixedCluster
 	sizes      TopicSizes
+
+	newStore, newControllerStore func() Store // see api.administer
 }
 
 // The handlers of requests are methods of these types. Each has the parts of the broker that its
@@ -199,7 +200,8 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 	n := &node{
 		id: p.ID, config: p.Config, metadata: p.Metadata, logger: p.Logger, runner: p.Runner, running: p.Running,
 		quotas: p.Quotas, kafka4: p.Kafka4, standby: p.Standby, wayBack: p.WayBack, authorizer: p.Authorizer, auditLog: p.Audit,
-		store: p.Store, layers: p.Layers, autoCreate: p.AutoCreate, senders: p.Senders, mixed: p.Mixed, sizes: p.Sizes,
+		newStore: p.Store, newControllerStore: p.ControllerStore,
+		layers: p.Layers, autoCreate: p.AutoCreate, senders: p.Senders, mixed: p.Mixed, sizes: p.Sizes,
 	}
 	h := &Handlers{
 		node:   n,

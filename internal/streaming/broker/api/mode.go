@@ -14,12 +14,21 @@ import (
 // storeTimeout bounds how long a request waits for the store.
 const storeTimeout = 10 * time.Second
 
+// storeContext returns the context for one step of a request in the store.
+func (n *node) storeContext() (context.Context, context.CancelFunc) {
+	return n.runner.WithTimeout(context.Background(), storeTimeout)
+}
+
 // Mode has everything that depends on where the cluster keeps its metadata. Package zkmode implements it,
 // and documents the methods. Those with a context wait for the store. Errors that clients may read are refusals.
 type Mode struct {
-	Store   Store
-	Tokens  TokenStore
-	ACLs    ACLStore // nil: the broker has no authorizer
+	// Store returns the store for one request, which sees all changes that were acknowledged before.
+	Store func() Store
+	// ControllerStore is Store for the controller. After its present term, writes fail with NOT_CONTROLLER.
+	ControllerStore func() Store
+
+	Tokens  Tokens
+	ACLs    ACLs // nil: the broker has no authorizer
 	Senders Senders
 	Mixed   MixedCluster
 	Sizes   TopicSizes
@@ -38,20 +47,21 @@ type Mode struct {
 	ListTopics func()
 }
 
-// Store has the cluster's topics and configurations, and the offsets of consumers from before Kafka 0.9.
+// Store has the cluster's topics, configurations, access control lists and delegation tokens, and the offsets of
+// consumers from before Kafka 0.9. A function that edits something runs again if another writer was faster.
 type Store interface {
 	LiveBrokers(ctx context.Context) ([]cluster.Broker, error)
 	Cordoned(ctx context.Context) ([]cluster.BrokerID, error)
 
 	TopicNames(ctx context.Context) (all, marked []string, err error)
 	TopicAssignment(ctx context.Context, topic string) (cluster.TopicAssignment, error)
-	SetTopicAssignment(ctx context.Context, topic string, assignment *cluster.TopicAssignment) error
+	AlterTopicAssignment(ctx context.Context, topic string, edit func(*cluster.TopicAssignment) error) error
 	CheckTopicSize(topic *cluster.NewTopic) error
 	CreateTopics(ctx context.Context, topics []cluster.NewTopic) []error
 	MarkTopicsDeleted(ctx context.Context, topics []string) []error
 	TopicsMarkedDeleted(ctx context.Context) ([]string, error)
 
-	TopicConfig(ctx context.Context, topic string) (map[string]string, error)
+	TopicConfigs(ctx context.Context, topics []string) ReadConfig
 	AlterTopicConfig(ctx context.Context, topic string, validateOnly bool, edit ConfigEdit) error
 	AlterBrokerConfig(ctx context.Context, id cluster.BrokerID, validateOnly bool, edit ConfigEdit) error
 	ClientConfig(ctx context.Context, entity quota.Names) (map[string]string, error)
@@ -59,28 +69,30 @@ type Store interface {
 	EachClientConfig(ctx context.Context, visit func(entity quota.Names, config map[string]string)) error
 	Users(ctx context.Context) ([]string, error)
 
+	ACLs(ctx context.Context) ([]acl.Binding, error)
+	ChangeACL(ctx context.Context, pattern acl.Pattern, edit func([]acl.Entry) []acl.Entry) error
+	VoidPendingACLs(ctx context.Context) error
+
+	Tokens(ctx context.Context) ([]access.Token, error)
+	TokenIDs(ctx context.Context) ([]string, error)
+	CreateToken(ctx context.Context, token *access.Token) error
+	AlterToken(ctx context.Context, id string, edit func(*access.Token) (keep bool, err error)) error
+
 	ConsumerOffset(ctx context.Context, group string, tp cluster.TopicPartition) (int64, error)
 	SetConsumerOffset(ctx context.Context, group string, tp cluster.TopicPartition, offset int64) error
 }
 
+// ReadConfig returns the configuration of a topic.
+type ReadConfig = func(topic string) (map[string]string, error)
+
 // ConfigEdit returns the configuration that is to replace the current one, which it may change.
-// The store calls it again if another writer was faster.
 type ConfigEdit = func(current map[string]string) (map[string]string, error)
 
-// TokenStore has the delegation tokens.
-type TokenStore interface {
-	Password(id string) []byte
-	All(ctx context.Context) ([]access.Token, error)
-	Find(ctx context.Context, password []byte) (access.Token, error)
-	Create(ctx context.Context, token *access.Token) error
-	Update(ctx context.Context, token *access.Token) error
-	Delete(ctx context.Context, token *access.Token) error
-}
+// Tokens knows the passwords of delegation tokens.
+type Tokens interface{ Password(id string) []byte }
 
-// ACLStore has the access control lists.
-type ACLStore interface {
-	ACLs(ctx context.Context) ([]acl.Binding, error)
-	ChangeACL(ctx context.Context, pattern acl.Pattern, change func([]acl.Entry) []acl.Entry) error
+// ACLs are the access control lists that this broker uses.
+type ACLs interface {
 	Load(ctx context.Context) error
 }
 

@@ -90,6 +90,9 @@ func onTransactionalID[T kmsg.Request](operation access.Operation, id func(T) st
 // ApiVersions. While the broker does not know the cluster's topics, it serves only other brokers.
 func (n *node) admit(api api) func(*wire.Request) {
 	coordinated := isForCoordinator(kmsg.Key(api.key))
+	if api.administer != nil {
+		api.handle = n.withStore(&api)
+	}
 	serve := func(request *wire.Request) {
 		if api.needs != nil {
 			if err := api.needs(n, request); err != nil {
@@ -120,6 +123,20 @@ func (n *node) admit(api api) func(*wire.Request) {
 			}
 			serve(request)
 		})
+	}
+}
+
+// withStore returns the handler of an API that uses the ensemble. As in Apache's broker, the next request of the
+// connection waits, so that changes take effect in their order.
+func (n *node) withStore(api *api) func(*wire.Request) {
+	return func(request *wire.Request) {
+		newStore := n.newStore
+		if api.controller {
+			newStore = n.newControllerStore
+		}
+		store := newStore()
+		request.Alone()
+		n.runner.Do(func() { api.administer(request, store) })
 	}
 }
 

@@ -18,22 +18,23 @@ import (
 func (h *groupHandlers) commitToZooKeeper(group string, commits *offsetCommits) {
 	ctx, cancel := context.WithTimeout(context.Background(), h.config.RequestTimeout)
 	defer cancel()
+	store := h.newStore()
 	for i, commit := range commits.offsets {
-		commits.answer(i, h.code(h.commitOneToZooKeeper(ctx, group, &commit)))
+		commits.answer(i, h.code(h.commitOneToZooKeeper(ctx, store, group, &commit)))
 	}
 }
 
-func (h *groupHandlers) commitOneToZooKeeper(ctx context.Context, group string, commit *offsets.CommitOffset) error {
+func (h *groupHandlers) commitOneToZooKeeper(ctx context.Context, store Store, group string, commit *offsets.CommitOffset) error {
 	if len(commit.Metadata) > h.config.OffsetMetadataMaxBytes {
 		return kerr.OffsetMetadataTooLarge
 	}
-	return h.store.SetConsumerOffset(ctx, group, commit.TP, commit.Offset)
+	return store.SetConsumerOffset(ctx, group, commit.TP, commit.Offset)
 }
 
 func (h *groupHandlers) readZooKeeperOffsets(request *wire.Request, id string, partitions []cluster.TopicPartition) (read []readOffset) {
 	ctx, cancel := context.WithTimeout(context.Background(), h.config.RequestTimeout)
 	defer cancel()
-	image := h.metadata.Image()
+	image, store := h.metadata.Image(), h.newStore()
 	for _, tp := range partitions {
 		err := h.may(request, access.Describe, access.Topic(tp.Topic))
 		if err == nil && !known(image, tp) {
@@ -41,7 +42,7 @@ func (h *groupHandlers) readZooKeeperOffsets(request *wire.Request, id string, p
 		}
 		offset := int64(-1)
 		if err == nil {
-			offset, err = h.store.ConsumerOffset(ctx, id, tp)
+			offset, err = store.ConsumerOffset(ctx, id, tp)
 		}
 		if err != nil {
 			offset = -1

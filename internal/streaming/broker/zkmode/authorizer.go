@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,11 @@ type Authorizer struct {
 	*Broker
 	table atomic.Pointer[acl.Table]
 	wake  queue.Signal
+
+	// Reads are numbered, so that a slow one does not replace the table of one that began later.
+	reads     atomic.Uint64
+	mu        sync.Mutex
+	tableRead uint64
 }
 
 // NewAuthorizer reads the ACLs. The broker serves no request before that.
@@ -40,21 +46,20 @@ func NewAuthorizer(ctx context.Context, b *Broker) (*Authorizer, error) {
 	return a, nil
 }
 
-// ACLs reads the lists from ZooKeeper.
-func (a *Authorizer) ACLs(ctx context.Context) ([]acl.Binding, error) { return a.Registry.ACLs(ctx) }
-
-// ChangeACL changes the entries of a pattern in ZooKeeper.
-func (a *Authorizer) ChangeACL(ctx context.Context, pattern acl.Pattern, change func([]acl.Entry) []acl.Entry) error {
-	return a.Registry.ChangeACL(ctx, pattern, change)
-}
-
 // Load makes this broker use the lists that ZooKeeper has now.
 func (a *Authorizer) Load(ctx context.Context) error {
+	read := a.reads.Add(1)
 	bindings, err := a.Registry.ACLs(ctx)
 	if err != nil {
 		return fmt.Errorf("read the access control lists: %w", err)
 	}
-	a.table.Store(acl.NewTable(bindings, a.Config.SuperUsers, a.Config.AllowWithoutACL))
+	table := acl.NewTable(bindings, a.Config.SuperUsers, a.Config.AllowWithoutACL)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if read > a.tableRead {
+		a.tableRead = read
+		a.table.Store(table)
+	}
 	return nil
 }
 
@@ -68,22 +73,16 @@ func (a *Authorizer) OnEvent(event zkclient.Event) {
 
 // Run follows the changes of the lists until ctx ends.
 func (a *Authorizer) Run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-a.wake.Ready():
-		}
-		began := time.Now()
-		if err := a.Load(ctx); err != nil && ctx.Err() == nil {
+	for a.Runner.Wait(ctx, time.Time{}, a.wake.Ready()) {
+		began := a.Runner.Now()
+		err := a.Load(ctx)
+		rest := background.Rest(9, a.Runner.Now().Sub(began)) // while many lists change, reading all of them must not hold up the writes
+		if err != nil && ctx.Err() == nil {
 			a.Logger.Warn("cannot read changed access control lists; the old ones hold", "error", err)
-			time.AfterFunc(time.Second, func() { a.OnEvent(zkclient.Event{}) })
+			rest = max(rest, time.Second)
+			a.wake.Wake()
 		}
-		select { // while many lists change, reading all of them must not hold up the writes
-		case <-ctx.Done():
-			return
-		case <-time.After(background.Rest(9, time.Since(began))):
-		}
+		background.Sleep(ctx, a.Runner, rest)
 	}
 }
 

@@ -85,9 +85,9 @@ func (a *AutoCreator) createAndWait(topics []string, created func(string)) map[s
 	}
 	ctx, cancel := a.Runner.WithTimeout(context.Background(), wait)
 	defer cancel()
-	errs := map[string]error{}
+	errs, store := map[string]error{}, Store{a.Registry.Synced()}
 	for _, topic := range topics {
-		switch err := a.createOne(ctx, topic, created); {
+		switch err := a.createOne(ctx, store, topic, created); {
 		case err == nil:
 		case errors.Is(err, context.DeadlineExceeded):
 			errs[topic] = kerr.LeaderNotAvailable
@@ -116,7 +116,7 @@ func (a *AutoCreator) createAndWait(topics []string, created func(string)) map[s
 }
 
 // createOne writes a topic, or waits for the request that is writing it.
-func (a *AutoCreator) createOne(ctx context.Context, topic string, created func(string)) error {
+func (a *AutoCreator) createOne(ctx context.Context, store Store, topic string, created func(string)) error {
 	a.mu.Lock()
 	running := a.mu.inFlight[topic]
 	first := running == nil
@@ -126,7 +126,7 @@ func (a *AutoCreator) createOne(ctx context.Context, topic string, created func(
 	}
 	a.mu.Unlock()
 	if first {
-		running.err = a.write(ctx, topic, created)
+		running.err = a.write(ctx, store, topic, created)
 		a.mu.Lock()
 		delete(a.mu.inFlight, topic)
 		a.mu.Unlock()
@@ -139,9 +139,9 @@ func (a *AutoCreator) createOne(ctx context.Context, topic string, created func(
 }
 
 // write adds the topic to the registry. It succeeds if the topic exists.
-func (a *AutoCreator) write(ctx context.Context, topic string, created func(string)) error {
+func (a *AutoCreator) write(ctx context.Context, store Store, topic string, created func(string)) error {
 	partitions, factor, config := shapeOf(topic, a.Config)
-	if existing, _, err := (Store{a.Registry}).TopicNames(ctx); err != nil {
+	if existing, _, err := store.TopicNames(ctx); err != nil {
 		return err
 	} else if len(topics.Colliding(topic, existing)) > 0 {
 		return kerr.InvalidTopicException
@@ -149,7 +149,7 @@ func (a *AutoCreator) write(ctx context.Context, topic string, created func(stri
 		a.Logger.Warn("a topic was not created on demand", "topic", topic, "error", err) // Metadata has no room for the cause
 		return kerr.InvalidTopicException
 	}
-	cordoned, err := a.Registry.Cordoned(ctx)
+	cordoned, err := store.Cordoned(ctx)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha512"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -17,7 +16,7 @@ import (
 	"understudy/internal/streaming/registry"
 )
 
-// Tokens stores delegation tokens, and knows those with which clients log in.
+// Tokens knows the delegation tokens with which clients log in.
 type Tokens struct {
 	*Broker
 	credentials[tokenGrant]
@@ -74,7 +73,7 @@ func (t *Tokens) Login(id, mechanism string) (authentication.DelegationToken, er
 const tokenPoll = time.Second
 
 // Expire deletes expired tokens while this broker is the controller, until ctx ends.
-func (t *Tokens) Expire(ctx context.Context, isController func() bool, clock *Clock) {
+func (t *Tokens) Expire(ctx context.Context, isController func() bool, fenced func() *registry.Registry, clock *Clock) {
 	interval := t.Config.DelegationTokens.CheckInterval
 	var cleared, checked time.Time
 	for background.Sleep(ctx, t.Runner, min(interval, tokenPoll)) {
@@ -88,20 +87,24 @@ func (t *Tokens) Expire(ctx context.Context, isController func() bool, clock *Cl
 			checked = time.Time{}
 		case now.Sub(checked) >= interval:
 			checked = now
-			t.deleteExpired(ctx, earliest)
+			t.deleteExpired(ctx, fenced(), earliest)
 		}
 	}
 }
 
-func (t *Tokens) deleteExpired(ctx context.Context, now time.Time) {
-	tokens, err := t.Registry.Tokens(ctx)
+func (t *Tokens) deleteExpired(ctx context.Context, fenced *registry.Registry, now time.Time) {
+	valid := func(token *access.Token) (bool, error) { return token.ExpiryMs >= now.UnixMilli(), nil }
+	tokens, err := fenced.Tokens(ctx)
 	for i := range tokens {
-		if tokens[i].ExpiryMs < now.UnixMilli() {
-			err = errors.Join(err, t.Registry.ChangeToken(ctx, registry.OpDelete, &tokens[i]))
+		if keep, _ := valid(&tokens[i]); keep {
+			continue
+		}
+		if failure := fenced.AlterToken(ctx, tokens[i].ID, valid); !errors.Is(failure, kerr.DelegationTokenNotFound) { // it may have been renewed
+			err = errors.Join(err, failure)
 		}
 	}
 	if err == nil {
-		err = t.Registry.DeleteTokenChanges(ctx)
+		err = fenced.DeleteTokenChanges(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
 		t.Logger.Warn("cannot delete expired delegation tokens; trying again later", "error", err)
@@ -113,44 +116,4 @@ func (t *Tokens) Password(id string) []byte {
 	mac := hmac.New(sha512.New, []byte(t.Config.DelegationTokens.SecretKey))
 	mac.Write([]byte(id))
 	return mac.Sum(nil)
-}
-
-// Find returns the token with a password.
-func (t *Tokens) Find(ctx context.Context, password []byte) (access.Token, error) {
-	ids, err := t.Registry.TokenIDs(ctx)
-	if err != nil {
-		return access.Token{}, err
-	}
-	at := slices.IndexFunc(ids, func(id string) bool { return hmac.Equal(t.Password(id), password) })
-	if at < 0 {
-		return access.Token{}, kerr.DelegationTokenNotFound
-	}
-	token, err := t.Registry.Token(ctx, ids[at])
-	return token, orNotFound(err)
-}
-
-// orNotFound converts the error of a token that has been deleted in the meantime.
-func orNotFound(err error) error {
-	if errors.Is(err, registry.ErrNoNode) {
-		return kerr.DelegationTokenNotFound
-	}
-	return err
-}
-
-// All returns all tokens.
-func (t *Tokens) All(ctx context.Context) ([]access.Token, error) { return t.Registry.Tokens(ctx) }
-
-// Create stores a new token.
-func (t *Tokens) Create(ctx context.Context, token *access.Token) error {
-	return t.Registry.ChangeToken(ctx, registry.OpCreate, token)
-}
-
-// Update stores a token that has changed.
-func (t *Tokens) Update(ctx context.Context, token *access.Token) error {
-	return orNotFound(t.Registry.ChangeToken(ctx, registry.OpSet, token))
-}
-
-// Delete deletes a token.
-func (t *Tokens) Delete(ctx context.Context, token *access.Token) error {
-	return t.Registry.ChangeToken(ctx, registry.OpDelete, token)
 }

@@ -71,7 +71,7 @@ func (d *DynamicConfig) Load(ctx context.Context) error {
 }
 
 // TopicLog returns the configuration of a topic's logs. It skips invalid values, as Kafka does.
-// Only a failure to read is an error.
+// Only a failure to read is an error. The call follows a notification, or Sync.
 func (d *DynamicConfig) TopicLog(topic string) (commitlog.LogConfig, error) {
 	ctx, cancel := d.Runner.WithTimeout(context.Background(), readTimeout)
 	defer cancel()

@@ -140,7 +140,7 @@ func (m *MixedCluster) readRegistrations() {
 	defer cancel()
 	arrivals := m.Metadata.Image().Arrivals()
 	var marked []cluster.BrokerID
-	brokers, err := m.Registry.Brokers(ctx, false)
+	brokers, err := m.Registry.Synced().Brokers(ctx, false) // the controller can announce one that this member lacks
 	if err == nil {
 		marked, err = m.Registry.MarkedOurs(ctx)
 	}

@@ -59,7 +59,7 @@ func (s *TopicListing) compare() {
 // count returns the number of partitions of every topic, -1 for a topic whose znode is unreadable.
 // It leaves out a topic that is being deleted and that the image lacks, because no announcement of it may follow.
 func (s *TopicListing) count(ctx context.Context, image *metadata.Image) (map[string]int, error) {
-	if err := s.Registry.Sync(ctx, registry.PathTopics); err != nil { // or a topic that was just announced would count as deleted
+	if err := s.Registry.Sync(ctx); err != nil { // or a topic that was just announced would count as deleted
 		return nil, err
 	}
 	marked, err := s.Registry.TopicsMarkedDeleted(ctx) // first, because a mark outlasts its topic

@@ -25,8 +25,6 @@ func (e *twoTopics) Do(_ context.Context, op zkclient.Op) zkclient.Result {
 		return zkclient.Result{}
 	case !e.synced:
 		return zkclient.Result{Err: jute.NoNode}
-	case op.Path == registry.TopicConfigPath("kept"):
-		return zkclient.Result{Data: []byte(`{"version":1,"config":{"retention.ms":"-1"}}`)}
 	}
 	children := map[string][]string{registry.PathTopics: {"kept", "marked"}, registry.PathDeleteTopics: {"marked"}}
 	return zkclient.Result{Children: children[op.Path], Data: []byte(`{"version":1,"partitions":{"0":[1]}}`)}
@@ -37,15 +35,6 @@ func (e *twoTopics) DoAll(ctx context.Context, ops []zkclient.Op) (results []zkc
 		results = append(results, e.Do(ctx, op))
 	}
 	return results
-}
-
-// With the broker's default, retention would delete the topic's records.
-func TestNewTopicHasItsSettingsAlthoughTheMemberLags(t *testing.T) {
-	b := testBroker(t)
-	b.Registry = registry.New(&twoTopics{}, nil)
-	if log, err := NewDynamicConfig(b).TopicLog("kept"); err != nil || log.RetentionMs != -1 {
-		t.Errorf("retention.ms=%d, %v", log.RetentionMs, err)
-	}
 }
 
 func TestListingLeavesOutATopicThatIsBeingDeleted(t *testing.T) {

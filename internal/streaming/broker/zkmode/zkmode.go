@@ -28,3 +28,10 @@ type Broker struct {
 	Runner   background.Runner // the clock, and tasks that end with Running
 	Running  context.Context   // ends when the broker stops
 }
+
+// Sync is Registry.Sync for a request of the controller.
+func (b *Broker) Sync() error {
+	ctx, cancel := b.Runner.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	return b.Registry.Sync(ctx)
+}
