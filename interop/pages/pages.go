@@ -6,6 +6,7 @@
 //	<!-- until: TEXT -->      the next block is repeated until it prints this, whatever its exit status
 //	<!-- run: COMMANDS -->    what happens between two blocks
 //	<!-- not run: REASON -->  the next block is left out
+//	<!-- output -->           the next block is a part of what the commands before it print; see pattern
 package pages
 
 import (
@@ -19,13 +20,21 @@ type Script struct {
 	Files   map[string]string
 	Steps   []string // of bash, in order
 	Skipped []string // the reasons
+	Outputs int      // how many the steps compare
 }
 
-var comment = regexp.MustCompile(`(?s)^<!-- (file|on|until|run|not run): (.*?) -->$`)
+var comment = regexp.MustCompile(`(?s)^<!-- (file|on|until|run|not run|output)(?:: (.*?))? -->$`)
 
 // Read reads the Markdown text of a page.
-func Read(text string) (*Script, error) {
+func Read(text string) (*Script, error) { return parse(text, false) }
+
+// ReadOutputs reads a page whose commands are examples, and no procedure. The steps are its "run" comments, and the
+// blocks whose output it shows.
+func ReadOutputs(text string) (*Script, error) { return parse(text, true) }
+
+func parse(text string, onlyOutputs bool) (*Script, error) {
 	s := &Script{Files: map[string]string{}}
+	var commands string // the last block
 	lines := strings.Split(text, "\n")
 	var kind, detail string // of the comment before a block
 	for i := 0; i < len(lines); i++ {
@@ -36,13 +45,13 @@ func Read(text string) (*Script, error) {
 				line += "\n" + strings.TrimSpace(lines[i])
 			}
 			if match := comment.FindStringSubmatch(line); match != nil && match[1] == "run" {
-				s.Steps = append(s.Steps, match[2])
+				s.Steps, commands = append(s.Steps, match[2]), ""
 			} else if match != nil {
 				kind, detail = match[1], match[2]
 			}
 			continue
 		}
-		if strings.HasPrefix(lines[i], "    ") && i > 0 && lines[i-1] == "" {
+		if !onlyOutputs && strings.HasPrefix(lines[i], "    ") && i > 0 && lines[i-1] == "" {
 			return nil, fmt.Errorf("line %d: write a block of code with ```sh, or with the name of another language", i+1)
 		}
 		language, fenced := strings.CutPrefix(line, "```")
@@ -54,7 +63,21 @@ func Read(text string) (*Script, error) {
 		for i++; i < len(lines) && strings.TrimSpace(lines[i]) != "```"; i++ {
 			block.WriteString(strings.TrimPrefix(lines[i], indent) + "\n")
 		}
-		s.add(language, block.String(), kind, detail)
+		switch {
+		case kind == "output" && commands == "":
+			return nil, fmt.Errorf("line %d: an output must follow a block of ```sh without a comment of its own", i+1)
+		case kind == "output":
+			if !onlyOutputs {
+				s.Steps = s.Steps[:len(s.Steps)-1]
+			}
+			s.Steps = append(s.Steps, expect(commands, block.String()))
+			s.Outputs++
+		case !onlyOutputs:
+			s.add(language, block.String(), kind, detail)
+		}
+		if commands = ""; language == "sh" && kind == "" {
+			commands = block.String()
+		}
 		kind, detail = "", ""
 	}
 	return s, nil

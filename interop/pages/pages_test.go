@@ -60,6 +60,10 @@ func run(t *testing.T, page string, variables ...string) {
 	if len(script.Files) == 0 {
 		script.Files = read(t, "operations").Files
 	}
+	runScript(t, page, script, variables...)
+}
+
+func runScript(t *testing.T, page string, script *Script, variables ...string) {
 	dir := t.TempDir()
 	for name, text := range script.Files {
 		harness.WriteFile(t, dir, name, text)
