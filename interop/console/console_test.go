@@ -44,7 +44,7 @@ func TestConsoleOfApachesCluster(t *testing.T) {
 	r.Posts("/topics/drafts/delete", "name", "drafts").Is(http.StatusOK, "The topic is deleted.")
 
 	harness.Stop(t, f.Brokers[0])
-	r.Sees("/", "Broker 1 is down since ", "3 partitions have a copy less.", "No election is on record.",
+	r.Sees("/", "Broker 1 is down since ", "3 partitions are under-replicated.", "No election is on record.",
 		"Whether acknowledged records are lost is not known: the controller is Apache's").Lacks("is lost;")
 }
 

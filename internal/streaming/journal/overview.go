@@ -198,10 +198,7 @@ func (o *Overview) first(states []State, events []Event) string {
 
 // Sentence describes why the previous leadership ended, and which broker took over.
 func (c *Change) Sentence() string {
-	took := fmt.Sprintf("broker %d took over", c.To)
-	if gap := c.gapText(); gap != "" {
-		took += " after " + gap
-	}
+	took := c.tookOver(fmt.Sprintf("broker %d", c.To))
 	switch {
 	case c.Cause == Unrecorded && c.To < 0:
 		return fmt.Sprintf("by now broker %d leads no longer, and no replica does; the election was not recorded", c.From)
@@ -211,6 +208,26 @@ func (c *Change) Sentence() string {
 		took = "no replica could take over"
 	}
 	return c.ended() + "; " + took
+}
+
+// Sentence describes changes that have ended one broker's leaderships for one cause, and differ in their new leaders.
+func Sentence(changes []Change) string {
+	longest, leaders := changes[0], map[cluster.BrokerID]bool{}
+	for _, c := range changes {
+		leaders[c.To] = true
+		longest.GapMs, longest.AtLeast = max(longest.GapMs, c.GapMs), longest.AtLeast || c.AtLeast
+	}
+	if len(leaders) == 1 {
+		return longest.Sentence()
+	}
+	return longest.ended() + "; " + longest.tookOver("brokers "+and(sortedKeys(leaders)))
+}
+
+func (c *Change) tookOver(who string) string {
+	if gap := c.gapText(); gap != "" {
+		return who + " took over after " + gap
+	}
+	return who + " took over"
 }
 
 // ended describes why the previous leadership ended.

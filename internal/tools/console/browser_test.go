@@ -223,8 +223,8 @@ func TestPageInABrowser(t *testing.T) {
 	b.visit(server.URL(), "All 14 partitions have a leader, and all replicas are in sync.")
 	b.eval(`document.querySelector("#servers a").focus()`)
 	must(t, s.KillBroker(1))
-	b.sees("Nothing written with acks=all is lost; 14 partitions have a copy less.")
-	b.until(`/Broker 1 (died|was lost); broker \d took over/.test(document.getElementById("elections").innerText)`)
+	b.sees("Nothing written with acks=all is lost; 14 partitions are under-replicated.")
+	b.until(`/Broker 1 (died|was lost); brokers? \d( and \d)? took over/.test(document.getElementById("elections").innerText)`)
 	b.until(`document.querySelector("#servers .off")?.innerText.includes("not running")`)
 	if b.eval(`document.activeElement.tagName`) != "A" {
 		t.Error("the update has taken the focus away")
@@ -331,7 +331,7 @@ func TestLoginInABrowser(t *testing.T) {
 	b.sees("all replicas are in sync")
 
 	must(t, s.KillBroker(2))
-	b.sees("1 partition has a copy less.")
+	b.sees("1 partition is under-replicated.")
 	b.sees("is not known: the checks are incomplete") // she may not see what the brokers have truncated
 	b.sees("plays-0")
 	b.inspect("alice")

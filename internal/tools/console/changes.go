@@ -24,7 +24,7 @@ const formMax = 2 << 20
 // console say something else.
 var notices = map[string]string{
 	"created": "The topic is created.", "deleted": "The topic is deleted.", "set": "The setting is changed.", "produced": "The record is stored.",
-	"reset": "The group continues from there.", "elected": "The preferred replicas lead, where they are in sync.",
+	"reset": "The offsets are reset.", "elected": "The preferred replicas lead, where they are in sync.",
 	"deleting": "The topic is gone for clients, but its deletion waits for a broker that is down or has not confirmed it. " + admin.DeletionRemedy,
 }
 

@@ -74,6 +74,7 @@ func (v *viewer) readCluster(ctx context.Context) (*clusterView, error) {
 		v.expire(historyPart) // the headline must know whether these elections have lost records
 	}
 	c.findDownSince(ctx, v, s.cluster)
+	c.keepAddresses(s.cluster)
 	return c, nil
 }
 
@@ -121,6 +122,23 @@ func (c *clusterView) findDownSince(ctx context.Context, v *viewer, last *cluste
 			c.downSince[id] = last.downSince[id]
 		} else {
 			c.downSince[id] = v.firstChange(ctx, c.partitionsLeftBy(id))
+		}
+	}
+}
+
+// keepAddresses gives the brokers that metadata leave out their addresses from the last view, which may be nil. An
+// operator needs the address most when the broker is down.
+func (c *clusterView) keepAddresses(last *clusterView) {
+	if last == nil {
+		return
+	}
+	known := map[int32]string{}
+	for _, b := range last.brokers {
+		known[b.ID] = b.Address
+	}
+	for i := range c.brokers {
+		if b := &c.brokers[i]; b.Address == "" {
+			b.Address = known[b.ID]
 		}
 	}
 }

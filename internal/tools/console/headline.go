@@ -103,11 +103,11 @@ func (c *clusterView) summary() string {
 	case !c.Sight.Whole() && c.trouble == trouble{}:
 		return fmt.Sprintf("The %s partitions that this user may see have a leader, and their replicas are in sync.", all)
 	case !c.Sight.Whole() && c.trouble.Leaderless == 0:
-		return fmt.Sprintf("The %s partitions that this user may see have a leader. In %s of them, a replica is behind.", all, count(c.trouble.Behind))
+		return fmt.Sprintf("The %s partitions that this user may see have a leader. %s.", all, underReplicated(c.trouble.Behind))
 	case c.trouble.Leaderless > 0:
 		return fmt.Sprintf("%s of %s partitions have no leader.", count(c.trouble.Leaderless), all)
 	case c.trouble.Behind > 0:
-		return fmt.Sprintf("All %s partitions have a leader. In %s of them, a replica is behind.", all, count(c.trouble.Behind))
+		return fmt.Sprintf("All %s partitions have a leader. %s.", all, underReplicated(c.trouble.Behind))
 	default:
 		return fmt.Sprintf("All %s partitions have a leader, and all replicas are in sync.", all)
 	}
@@ -115,9 +115,9 @@ func (c *clusterView) summary() string {
 
 // outage says since when brokers are down, and what that means for the records.
 func (c *clusterView) outage(down []int32, lost bool, doubt string) (text, records string) {
-	is, less := " is down", " a copy less."
+	is := " is down"
 	if len(down) > 1 {
-		is, less = " are down", " fewer copies."
+		is = " are down"
 	}
 	text = capital(admin.BrokerList(down)) + is
 	times := make([]time.Time, len(down))
@@ -151,7 +151,14 @@ func (c *clusterView) outage(down []int32, lost bool, doubt string) (text, recor
 	if c.trouble.Leaderless > 0 {
 		return text + partitionsHave(c.trouble.Leaderless) + " no leader.", records
 	}
-	return text + partitionsHave(c.trouble.Behind) + less, records
+	return text + underReplicated(c.trouble.Behind) + ".", records
+}
+
+func underReplicated(number int) string {
+	if number == 1 {
+		return "1 partition is under-replicated"
+	}
+	return count(number) + " partitions are under-replicated"
 }
 
 func partitionsHave(number int) string {

@@ -14,7 +14,7 @@ import (
 func TestHeadline(t *testing.T) {
 	const down = "Broker 3 is down since 2020-01-01 05:58:30. "
 	quorum := doctor.Finding{Severity: doctor.Critical, Problem: "No quorum.", Remedy: "Start the coordinators."}
-	const safe = "Nothing written with acks=all is lost; 1 partition has a copy less.|With acks=1, the last records of a leader that went down may be lost."
+	const safe = "Nothing written with acks=all is lost; 1 partition is under-replicated.|With acks=1, the last records of a leader that went down may be lost."
 	const unknown = "|Whether acknowledged records are lost is not known: "
 	loss := doctor.Finding{Severity: doctor.Warning, Kind: doctor.RecordsLost}
 	for _, test := range []struct {
@@ -23,9 +23,9 @@ func TestHeadline(t *testing.T) {
 		more          doctor.Findings
 		doubt, want   string
 	}{
-		{"a copy less", "false", 1, nil, "", "warning|" + down + safe + "||Start it."},
-		{"unclean elections", "true", 1, nil, "", "warning|" + down + "1 partition has a copy less." + unknown + "unclean"},
-		{"no proof", "false", 1, nil, "no journal", "warning|" + down + "1 partition has a copy less." + unknown + "no journal."},
+		{"under-replicated", "false", 1, nil, "", "warning|" + down + safe + "||Start it."},
+		{"unclean elections", "true", 1, nil, "", "warning|" + down + "1 partition is under-replicated." + unknown + "unclean"},
+		{"no proof", "false", 1, nil, "no journal", "warning|" + down + "1 partition is under-replicated." + unknown + "no journal."},
 		{"a loss", "false", 1, doctor.Findings{loss}, "", "warning|" + down + "Acknowledged records may be lost; "},
 		{"no leader", "false", -1, nil, "", "bad|" + down + "1 partition has no leader." + unknown},
 		{"something worse", "false", 1, doctor.Findings{quorum}, "", "bad|" + down + safe + "|No quorum.|Start the coordinators."},

@@ -32,12 +32,28 @@ type history struct {
 // event is one decision for several partitions.
 type event struct {
 	journal.Change
-	At    time.Time
-	names func() string
+	At      time.Time
+	changes []journal.Change // Change, and those that were joined to it
+	names   func() string
 }
 
-func newEvent(at time.Time, change journal.Change) event {
-	return event{change, at, sync.OnceValue(func() string { return journal.Names([]journal.Change{change}) })}
+func newEvent(at time.Time, changes ...journal.Change) event {
+	return event{changes[0], at, changes, sync.OnceValue(func() string { return journal.Names(changes) })}
+}
+
+// Sentence says what happened, and which brokers took over.
+func (e *event) Sentence() string { return journal.Sentence(e.changes) }
+
+// join adds an event to a list. One failure gives a broker's partitions to several others, but is listed once.
+func join(list []event, e event) []event {
+	ordinary := func(e *event) bool { return !e.Severe() && e.Cause != journal.Unrecorded }
+	for i := range list {
+		if same := &list[i]; same.At.Equal(e.At) && same.From == e.From && same.Cause == e.Cause && ordinary(same) && ordinary(&e) {
+			*same = newEvent(e.At, slices.Concat(same.changes, e.changes)...)
+			return list
+		}
+	}
+	return append(list, e)
 }
 
 // Names lists the first partitions.
@@ -146,7 +162,7 @@ func (h *history) events(sees func(topic string) bool, most int, wanted func(*ev
 			// wanted is asked again, so that a search cannot find out the names of hidden topics.
 			if wanted(&list[i]) {
 				if seen := list[i].only(sees); seen.Count > 0 && wanted(&seen) {
-					found = append(found, seen)
+					found = join(found, seen)
 				}
 			}
 		}

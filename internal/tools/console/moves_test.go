@@ -20,10 +20,10 @@ func TestOverviewShowsMoves(t *testing.T) {
 	_, err := s.Provoke(t.Context(), understudy.Fault{Kind: understudy.Kill, Broker: 3})
 	must(t, err)
 	r := s.reader(Config{})
-	r.Sees("/", "not running").Lacks("Moving")
+	r.Sees("/", "not running").Lacks("Reassigning")
 	failed, err := admin.Move(t.Context(), &admin.Client{Client: s.admin, Requests: s.client}, admin.Assignment{{Topic: "plays"}: {2, 3}})
 	if err != nil || len(failed) > 0 {
 		t.Fatal(err, failed)
 	}
-	r.Sees("/", "Moving: 1 partition", "plays-0 3 1 2 3 "+bytesText(68)+" of "+bytesText(68))
+	r.Sees("/", "Reassigning: 1 partition", "plays-0 3 1 2 3 "+bytesText(68)+" of "+bytesText(68))
 }

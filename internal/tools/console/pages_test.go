@@ -144,14 +144,15 @@ func TestABadNight(t *testing.T) {
 		_, err := s.Provoke(t.Context(), understudy.Fault{Kind: kind, Broker: 2})
 		must(t, err)
 	}
-	r.Sees("/", "Broker 2 is down since ", "Nothing written with acks=all is lost; 3 partitions have a copy less.", doctor.DownRemedy, "broker 3 took over")
+	r.Sees("/", "Broker 2 is down since ", "Nothing written with acks=all is lost; 3 partitions are under-replicated.", doctor.DownRemedy, "broker 3 took over")
+	r.Sees("/brokers", s.Kafka()[1]+" not running")
 	must(t, s.Heal(t.Context()))
 	r.Sees("/", "all replicas are in sync")
 	r.Posts("/topics/plays/elect").Is(http.StatusOK, "preferred replicas lead")
 	r.Sees("/topics/plays", "0 broker 2 leader broker 3 in sync")
 
 	must(t, s.KillBroker(3))
-	r.Sees("/groups", "Broker 3 is down since ", "2 partitions have a copy less.")
+	r.Sees("/groups", "Broker 3 is down since ", "2 partitions are under-replicated.")
 	must(t, s.KillBroker(2))
 	r.Sees("/", "Brokers 2, 3 are down since ", "1 partition has no leader.", "Start one that has the latest records: broker 2.").Lacks("Nothing written with acks=all is lost")
 	r.Sees("/topics/plays/records", "hamlet", "cannot be read: plays-0")

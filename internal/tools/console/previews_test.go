@@ -55,7 +55,7 @@ func TestResetShowsWhatItDoesFirst(t *testing.T) {
 		}
 	}
 
-	form := r.Sees("/group?id=billing", "Continue from another place")
+	form := r.Sees("/group?id=billing", "Reset offsets")
 	if !regexp.MustCompile(`<select name="to"[^>]*><option value="">`).MatchString(form.HTML) {
 		t.Error("the form chooses a place by itself")
 	}
@@ -77,12 +77,12 @@ func TestResetShowsWhatItDoesFirst(t *testing.T) {
 	preview := r.Sees(reset+"to=time&at=2099-01-01+12:40&partitions=0", "100 40 repeats 60")
 	offsetsAre(100)
 
-	r.Posts("/group", hiddenFields(preview)...).Is(http.StatusOK, "The group continues from there.")
+	r.Posts("/group", hiddenFields(preview)...).Is(http.StatusOK, "The offsets are reset.")
 	offsetsAre(40)
 	r.Posts("/group", hiddenFields(stale)...).Is(http.StatusConflict, "has changed since the preview")
 	preview = r.Sees(reset+"to=latest&partitions=1", "skips 10")
 	s.fill("orders", 1, 5, noon) // the preview has not counted these, so they are not skipped
-	r.Posts("/group", hiddenFields(preview)...).Is(http.StatusOK, "The group continues from there.")
+	r.Posts("/group", hiddenFields(preview)...).Is(http.StatusOK, "The offsets are reset.")
 	offsetsAre(40, 10)
 }
 

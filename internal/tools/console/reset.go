@@ -89,7 +89,7 @@ func resetPosition(form url.Values) (admin.Position, error) {
 		}
 		return to, nil
 	}
-	return to, badRequest("Choose where the group is to continue.")
+	return to, badRequest("Choose where to reset the offsets to.")
 }
 
 // chosenPartitions reads a list such as "0, 3-5". An empty one means all partitions.
