@@ -54,7 +54,7 @@ is 1 if an acknowledged record was lost, duplicated or reordered.`,
 	cmd.Flags().StringVar(&options.input, "input", "", "a file whose lines are produced, repeatedly until the last kill and at least once; default: generated lines")
 	cmd.Flags().IntVar(&options.kills, "kills", 3, "how many times a leader is killed")
 	cmd.Flags().StringVarP(&options.output, "output", "o", "text", "text or json")
-	cmd.Flags().BoolVar(&options.plug, "plug", false, "pull the plug instead: a broker and a coordinator stand still, and close no socket")
+	cmd.Flags().BoolVar(&options.plug, "plug", false, "pull the plug instead: a broker and a coordinator freeze, and close no socket")
 	cmd.Flags().BoolVar(&options.keep, "keep", false, "keep the temporary directory")
 	return cmd
 }
@@ -276,7 +276,7 @@ func (s *stage) pullPlug(ctx context.Context, broker *fleet.Node) (trial.Outcome
 		return trial.Outcome{}, err
 	}
 	machine := fleet.Nodes{s.Members[broker.ID-1], broker}
-	s.say("machine %d stands still, with a coordinator and a broker that leads partitions", broker.ID)
+	s.say("machine %d freezes, with a coordinator and a broker that leads partitions", broker.ID)
 	outcome, err := s.probe.Strike(ctx, fmt.Sprintf("plug of machine %d", broker.ID), partitions, trial.Pause(machine...))
 	machine.Kill()
 	if err != nil {

@@ -190,7 +190,7 @@ func TestExplainLast(t *testing.T) {
 			"Check advertised.listeners of both, the firewalls between them, and their limits of open files."}},
 		{"replicas cannot catch up", nil, func(o *Overview) {
 			o.Evidence.BrokenLink, o.States[0].ISR = true, []cluster.BrokerID{o.States[0].Leader}
-		}, []string{"", "No election has lost a record written with acks=all. Repair the connections between the brokers: 1 partition has fewer copies."}},
+		}, []string{"", "No election has lost a record written with acks=all. Repair the connections between the brokers: 1 partition is under-replicated."}},
 		{"a broker dies and returns", []Wave{died, wave(2, time.Second, election("a", 0, 2, 1, Preferred, InSync, 0))}, nil, []string{
 			"Broker 1 died at 2026-01-02 03:04:05 UTC, 60 s ago.",
 			"3 partitions needed a new leader: a-0, a-1 and __consumer_offsets-0.",
@@ -215,11 +215,11 @@ func TestExplainLast(t *testing.T) {
 		{"a broker does not return", []Wave{died}, func(o *Overview) {
 			o.Controller, o.Brokers = 2, o.Brokers[1:]
 			o.States[0].ISR = o.States[0].ISR[:2]
-		}, []string{"", "", "", "", proven + "Start broker 1 again: until then, 1 partition has fewer copies."}},
+		}, []string{"", "", "", "", proven + "Start broker 1 again: until then, 1 partition is under-replicated."}},
 		{"its disk hangs", []Wave{died}, func(o *Overview) {
 			o.Unresponsive = Verdict{{Broker: 1, Directory: "/logs"}}
 			o.States[0].ISR = o.States[0].ISR[:2]
-		}, []string{"", "", "", "", proven + "Until broker 1 works again, 1 partition has fewer copies.", ""}},
+		}, []string{"", "", "", "", proven + "Until broker 1 works again, 1 partition is under-replicated.", ""}},
 		{"some partitions are elected later", []Wave{died, wave(2, time.Second, election("b", 0, 1, -1, Lost, NoRule, 0))}, func(o *Overview) {
 			o.Controller, o.Brokers = 2, o.Brokers[1:]
 			o.States[1].Leader = -1

@@ -255,11 +255,11 @@ func (o *Overview) outlook(f *Failover) string {
 	case o.Evidence.Silent:
 		return lost + "Check whether the brokers run."
 	case len(missing) > 0:
-		return fmt.Sprintf("%s%s again: until then, %s fewer copies.%s", lost, start, partitionsHave(len(lagging)), cutOff)
+		return fmt.Sprintf("%s%s again: until then, %s.%s", lost, start, underReplicated(len(lagging)), cutOff)
 	case len(lagging) > 0 && len(o.Unresponsive) > 0:
-		return fmt.Sprintf("%sUntil broker %d works again, %s fewer copies.", lost, o.Unresponsive[0].Broker, partitionsHave(len(lagging)))
+		return fmt.Sprintf("%sUntil broker %d works again, %s.", lost, o.Unresponsive[0].Broker, underReplicated(len(lagging)))
 	case len(lagging) > 0 && (o.Evidence.BrokenLink || len(o.Unreachable) > 0):
-		return fmt.Sprintf("%sRepair the connections between the brokers: %s fewer copies.", lost, partitionsHave(len(lagging)))
+		return fmt.Sprintf("%sRepair the connections between the brokers: %s.", lost, underReplicated(len(lagging)))
 	case len(lagging) > 0:
 		return fmt.Sprintf("%sWait: %s replicas that are catching up.", lost, partitionsHave(len(lagging)))
 	}
@@ -297,6 +297,13 @@ func plural(count int, noun string) string {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", count, noun)
+}
+
+func underReplicated(count int) string {
+	if count == 1 {
+		return "1 partition is under-replicated"
+	}
+	return fmt.Sprintf("%d partitions are under-replicated", count)
 }
 
 func partitionsHave(count int) string {

@@ -172,7 +172,7 @@ func checkFactor(ctx context.Context, s *session, names []string, factor int) er
 func retireCommand(t *target) *cobra.Command {
 	var move mover
 	cmd := &cobra.Command{
-		Use: "retire BROKER…", Short: "Move all replicas off brokers", Args: cobra.MinimumNArgs(1), ValidArgsFunction: t.complete(brokerNames),
+		Use: "retire BROKER…", Short: "Decommission brokers: move all their replicas to the others", Args: cobra.MinimumNArgs(1), ValidArgsFunction: t.complete(brokerNames),
 		Long: `Closes the brokers to new replicas, moves all their replicas to the others, and says when they may be stopped. They can be
 down already. Other replicas move only to keep all brokers within 1.1 times their share, and at most double the copies.
 After an interruption, the same command continues. Apache's 3.9 brokers cannot be closed: name all that are to leave,

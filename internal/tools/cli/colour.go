@@ -15,7 +15,7 @@ const red, yellow, uncoloured = "\x1b[1;31m", "\x1b[33m", "\x1b[0m"
 var alarms = strings.NewReplacer(
 	"understudy: ", red+"understudy: "+uncoloured, "CRITICAL ", red+"CRITICAL "+uncoloured, "WARNING ", yellow+"WARNING "+uncoloured,
 	"without leader", red+"without leader"+uncoloured, " down ", red+" down "+uncoloured, "not in sync", yellow+"not in sync"+uncoloured,
-	" unresponsive ", red+" unresponsive "+uncoloured,
+	" under-replicated", yellow+" under-replicated"+uncoloured, " unresponsive ", red+" unresponsive "+uncoloured,
 )
 
 // Highlight colours what is wrong if out is a terminal, unless NO_COLOR is set (no-color.org).

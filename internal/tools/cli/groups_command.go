@@ -49,7 +49,7 @@ func groupCommand() *cobra.Command {
 	var to string
 	var dry bool
 	reset := &cobra.Command{
-		Use: "reset GROUP --to POSITION", Short: "Change where a group continues", Args: cobra.ExactArgs(1), ValidArgsFunction: complete,
+		Use: "reset GROUP --to POSITION", Short: "Reset a group's offsets", Args: cobra.ExactArgs(1), ValidArgsFunction: complete,
 		RunE: t.onActive(func(ctx context.Context, s *session, args []string) error {
 			return resetGroup(ctx, s, args[0], topics, to, dry)
 		}),

@@ -29,7 +29,7 @@ func rollCommand() *cobra.Command {
 	var ensemble bool
 	r := &roller{}
 	cmd := &cobra.Command{
-		Use: "roll --run COMMAND", Short: "Restart all brokers or coordinators, one safe step at a time", Args: cobra.NoArgs,
+		Use: "roll --run COMMAND", Short: "Rolling restart of all brokers or coordinators, one safe step at a time", Args: cobra.NoArgs,
 		Long: `Restarts the brokers one at a time, the controller last. Before each, it waits until the other replicas can take over. After
 each, it waits until the broker has registered again, all its replicas are in sync, and it answers at its address for clients.
 It stops at the first error.

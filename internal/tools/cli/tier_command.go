@@ -18,28 +18,28 @@ func tierCommand() *cobra.Command {
 	var t target
 	cmd := &cobra.Command{Use: "tier", Short: "List, restore and take over the topics in tiered storage"}
 	t.register(cmd)
-	list := &cobra.Command{Use: "list [TOPIC…]", Short: "List the topics in the store, also deleted ones and those of other clusters", RunE: t.do(listStored)}
+	list := &cobra.Command{Use: "list [TOPIC…]", Short: "List the topics in the object store, also deleted ones and those of other clusters", RunE: t.do(listStored)}
 
 	var r restoreOptions
 	restore := &cobra.Command{
-		Use: "restore [TOPIC…]", Short: "Bring topics or deleted records back from the store; without a topic, list them",
-		Long: `Creates a topic that the cluster lacks, with its offsets and settings, and the records that have a copy in the store.
-A topic that exists gets the copies that the cluster has forgotten; with --undelete, also those of deleted records.
+		Use: "restore [TOPIC…]", Short: "Bring topics or deleted records back from the object store; without a topic, list them",
+		Long: `Creates a topic that the cluster lacks, with its offsets and settings, and its remote segments.
+A topic that exists gets the remote segments that the cluster has forgotten; with --undelete, also those of deleted records.
 
 TOPIC is a name, or an id from "tier list". A retention that would delete restored records within a day is lifted.
-The records stay where they are in the store. The command can be repeated.`,
+The records stay where they are in the object store. The command can be repeated.`,
 		RunE: t.do(r.restoreAll),
 	}
 	restore.Flags().BoolVar(&r.dry, "dry-run", false, "only show the plan")
 	restore.Flags().BoolVar(&r.undelete, "undelete", false, "also bring back records that retention or kafka-delete-records has deleted")
-	restore.Flags().BoolVar(&r.force, "force", false, "also restore if the store does not list the last copies, and give those up")
+	restore.Flags().BoolVar(&r.force, "force", false, "also restore if the object store does not list the last segments, and give those up")
 	restore.Flags().StringVar(&r.as, "as", "", "another name for the topic")
 	restore.Flags().Int16Var(&r.replicas, "replicas", 0, "the replicas of each partition; by default as before, as far as there are brokers")
 
 	var dry, force bool
 	claim := &cobra.Command{
-		Use: "claim [TOPIC…]", Short: "Hand the copies of topics over to this cluster; without a topic, all",
-		Long: `After a restore, and in a clone, the brokers read the copies of their topics, but add and delete none. This command
+		Use: "claim [TOPIC…]", Short: "Hand the remote segments of topics over to this cluster; without a topic, all",
+		Long: `After a restore, and in a clone, the brokers read their remote segments, but upload and delete none. This command
 makes the cluster their owner, and stops the former one. Never run it in a clone whose original is still in use.`,
 		ValidArgsFunction: t.complete(topicNames),
 		RunE: t.do(func(ctx context.Context, s *session, topics []string) error {
@@ -52,7 +52,7 @@ makes the cluster their owner, and stops the former one. Never run it in a clone
 		}),
 	}
 	claim.Flags().BoolVar(&dry, "dry-run", false, "only show what would change its owner")
-	claim.Flags().BoolVar(&force, "force", false, "also claim if the store has later records than this cluster, and give those up")
+	claim.Flags().BoolVar(&force, "force", false, "also claim if the object store has later records than this cluster, and give those up")
 	cmd.AddCommand(list, restore, claim)
 	return cmd
 }
@@ -81,7 +81,7 @@ func storedTopics(ctx context.Context, s *session, words []string) (*admin.Clust
 		}
 		for _, word := range words {
 			if err == nil && !slices.ContainsFunc(result.Topics, func(t cluster.StoredTopic) bool { return t.IsCalled(word) }) {
-				err = fmt.Errorf(`the store has no topic %s; see "understudy tier list", and check the brokers' bucket and key.prefix`, word)
+				err = fmt.Errorf(`the object store has no topic %s; see "understudy tier list", and check the brokers' bucket and key.prefix`, word)
 			}
 		}
 		return state, result.Topics, err
@@ -184,7 +184,7 @@ func claimStored(ctx context.Context, s *session, words []string, dry bool) erro
 	case dry:
 		s.say("Nothing was changed.")
 	default:
-		s.say("This cluster owns these copies now.")
+		s.say("This cluster owns these remote segments now.")
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // laterCopies is for a topic whose original has continued after a restore or a backup.
-const laterCopies = "the store has later records than this cluster. To get them in place of its own new ones, " +
+const laterCopies = "the object store has later records than this cluster. To get them in place of its own new ones, " +
 	"delete the topic here, and restore it again before you claim it"
 
 // showPlan prints what a restore brings back, and what it cannot.
@@ -40,10 +40,10 @@ func (r *restoration) showPlan() {
 		r.s.say("It had %d replicas.", r.stored.Replicas)
 	}
 	if r.Created && r.stored.Settings == nil {
-		r.s.say("The store has neither the topic's settings nor its number of partitions. Check both before producers start.")
+		r.s.say("The object store has neither the topic's settings nor its number of partitions. Check both before producers start.")
 	}
 	if r.Created {
-		r.s.say("Not in the store: the records from END on, the offsets of groups, and ACLs.")
+		r.s.say("Not in the object store: the records from END on, the offsets of groups, and ACLs.")
 	}
 	for _, p := range r.Partitions {
 		for _, loss := range r.lossesOf(&p) {
@@ -54,7 +54,7 @@ func (r *restoration) showPlan() {
 
 func (r *restoration) lossesOf(p *cluster.RestoredPartition) (losses []string) {
 	for _, gap := range p.Gaps {
-		losses = append(losses, fmt.Sprintf("the offsets %d to %d have no copy, and do not come back", gap[0], gap[1]-1))
+		losses = append(losses, fmt.Sprintf("the offsets %d to %d were not uploaded, and do not come back", gap[0], gap[1]-1))
 	}
 	for _, cause := range p.Unusable {
 		losses = append(losses, "left out: "+cause)
@@ -64,7 +64,7 @@ func (r *restoration) lossesOf(p *cluster.RestoredPartition) (losses []string) {
 			losses = append(losses, fmt.Sprintf("%s: %d", what, number))
 		}
 	}
-	count(int64(p.Undecided), "transactions that count as aborted, because their ends have no copy")
+	count(int64(p.Undecided), "transactions that count as aborted, because their markers were not uploaded")
 	if r.Created {
 		count(int64(p.Diverged), "segments that are left out, because a later leader has replaced their records")
 	} else if p.Diverged > 0 {
@@ -85,6 +85,6 @@ func (r *restoration) conclude() {
 		r.s.say("Its retention is lifted, because it would delete restored records. It was %s.", strings.Join(r.Lifted, " "))
 	}
 	if !r.stored.Ours {
-		r.s.say(`Its new records stay on the disks. If no other cluster uses its copies, run "understudy tier claim %s".`, r.Topic)
+		r.s.say(`Its new records stay on the disks. If no other cluster uses its remote segments, run "understudy tier claim %s".`, r.Topic)
 	}
 }

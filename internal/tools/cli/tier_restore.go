@@ -104,7 +104,7 @@ func (o *restoreOptions) choose(s *session, state *admin.ClusterState, stored []
 		}
 	}
 	if len(choices) > 1 {
-		return nil, fmt.Errorf("the store has several topics %s; give one of these ids instead: %s", word, strings.Join(choices, ", "))
+		return nil, fmt.Errorf("the object store has several topics %s; give one of these ids instead: %s", word, strings.Join(choices, ", "))
 	}
 	live := topicWithID(state, r.stored.ID)
 	if word == r.stored.ID {
@@ -113,7 +113,7 @@ func (o *restoreOptions) choose(s *session, state *admin.ClusterState, stored []
 	r.Topic, r.ID, r.Created = cmp.Or(o.as, word), r.stored.ID, live == nil
 	switch {
 	case live != nil && o.as != "" && o.as != live.Name:
-		return nil, fmt.Errorf("topic %s uses these copies, and two topics cannot share them; leave out --as", live.Name)
+		return nil, fmt.Errorf("topic %s uses these remote segments, and two topics cannot share them; leave out --as", live.Name)
 	case live != nil:
 		r.Topic = live.Name
 	case state.Topic(r.Topic) != nil:

@@ -44,7 +44,7 @@ func TestRestoreUndoesDeletions(t *testing.T) {
 	s := newStageOn(t, t.TempDir(), 2, nil)
 	id := s.remoteTopic(1, 2)
 	s.expect("tier restore t", "Nothing was changed. .*ok$")
-	s.expect("tier restore other", "error: the store has no topic other")
+	s.expect("tier restore other", "error: the object store has no topic other")
 
 	s.expect("config set topic/t retention.ms=1", "includes the records in tiered storage")
 	s.await("topic show t", ` 20 20 20 20 .* 20 20 20 20 `)
@@ -56,7 +56,7 @@ func TestRestoreUndoesDeletions(t *testing.T) {
 	s.expect("topic delete t", "ok$")
 	s.await("tier list", " 2 2 deleted .* this cluster")
 	s.expect("topic create t --replicas 2 --set remote.storage.enable=true", "ok$")
-	s.await("tier restore t --dry-run", "error: the store has several topics t.* "+id)
+	s.await("tier restore t --dry-run", "error: the object store has several topics t.* "+id)
 	s.expect("tier restore "+id, "error: .* --as")
 	s.expect("tier restore --as old "+id, "with 2 replicas.* max.message.bytes=77777 .*Restored topic old. .*ok$")
 	s.expectRecords("old", 40)
@@ -94,7 +94,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 			s.expectRecords("t", 40)
 			s.await("doctor", "failed to own its copies")
 			s.expect("tier claim other", "error: .* other")
-			s.expect("tier claim", "owns these copies now. .*ok$")
+			s.expect("tier claim", "owns these remote segments now. .*ok$")
 			s.expect("config set topic/t local.retention.ms=1", "ok$")
 			s.expect("produce t", "ok$")
 			s.await("tier list", " 2 3 in use this cluster")
@@ -122,8 +122,8 @@ func TestRestoreKeepsDeletedRecordsDeleted(t *testing.T) {
 	s.expectRecords("t", 20)
 
 	first.expect("produce t --cluster "+first.Kafka()[0], "ok$")
-	s.await("tier restore t", "the store has later records")
-	s.expect("tier claim", "error: .* the store has later records")
+	s.await("tier restore t", "the object store has later records")
+	s.expect("tier claim", "error: .* the object store has later records")
 	s.expect("topic delete t", "ok$")
 	s.await("tier restore t", "Restored topic t")
 	s.expect("tier claim", "ok$")
@@ -159,7 +159,7 @@ func TestARehearsalTakesNothingFromTheOriginal(t *testing.T) {
 			}
 
 			s.await("tier restore t", "Restored topic t")
-			s.expect("tier claim", "owns these copies now")
+			s.expect("tier claim", "owns these remote segments now")
 			s.expect("kafka-topics --alter --topic t --partitions 3", "ok$")
 			s.await("tier list", " 3 . in use this cluster")
 		})

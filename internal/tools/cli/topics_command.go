@@ -265,7 +265,7 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 			state = append(state, fmt.Sprintf("%d without an answer", unanswered))
 		}
 		if behind > 0 {
-			state = append(state, fmt.Sprintf("%d not in sync", behind))
+			state = append(state, fmt.Sprintf("%d under-replicated", behind))
 		}
 		if moving > 0 {
 			state = append(state, fmt.Sprintf("%d moving", moving))

@@ -91,7 +91,7 @@ func TestDiagnoseCluster(t *testing.T) {
 		"too few in sync": {
 			func(s *admin.ClusterState, p *admin.Partition) { p.InSync = []int32{1} },
 			"critical: Partitions that refuse writes with acks=all, because fewer replicas than min.insync.replicas are in sync: t-0.\n" +
-				"warning: Partitions with replicas that are not in sync, although their brokers run: t-0.",
+				"warning: Under-replicated partitions, although their brokers run: t-0.",
 		},
 		"a high minimum": {
 			func(s *admin.ClusterState, p *admin.Partition) { s.Topics[0].MinInSync = 4 },
@@ -458,10 +458,10 @@ func TestDiagnoseApacheData(t *testing.T) {
 // After a restore, the records of a partition without a leader are on broker 2.
 func TestAdviceOnMovedRecords(t *testing.T) {
 	for want, p := range map[string]admin.Partition{
-		"repeat the reassignments":        {Replicas: []int32{1}},
-		"add broker 2 to its replicas":    {Replicas: []int32{1}},
-		"this election finds its records": {Replicas: []int32{2, 1}, Adding: []int32{2}, Removing: []int32{1}},
-		"Only if these disks are lost":    {Replicas: []int32{2, 1}},
+		"repeat the reassignments":                {Replicas: []int32{1}},
+		"add broker 2 to its replicas":            {Replicas: []int32{1}},
+		"this unclean election finds its records": {Replicas: []int32{2, 1}, Adding: []int32{2}, Removing: []int32{1}},
+		"Only if these disks are lost":            {Replicas: []int32{2, 1}},
 	} {
 		p.Topic, p.Leader, p.InSync = "t", -1, []int32{1}
 		s := &admin.ClusterState{

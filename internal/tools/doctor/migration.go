@@ -66,7 +66,7 @@ func checkWayIn(s *admin.ClusterState, programs admin.Programs) (found Findings)
 	return found
 }
 
-const keepWayBack = "To keep the way back open, set understudy.hide.kafka4=true in each server.properties."
+const keepWayBack = "To keep a rollback possible, set understudy.hide.kafka4=true in each server.properties."
 
 // checkClasses finds the Java plugins of Apache's brokers.
 func checkClasses(s *admin.ClusterState, programs admin.Programs) (found Findings) {
@@ -143,14 +143,14 @@ func checkWayBack(s *admin.ClusterState, programs admin.Programs) (found Finding
 				severity = Warning
 			}
 		}
-		found.add(severity, fmt.Sprintf("The way back to Apache Kafka %s is closed. Before %s, Kafka cannot read %s: %s.",
+		found.add(severity, fmt.Sprintf("A rollback to Apache Kafka %s is not possible. Before %s, Kafka cannot read %s: %s.",
 			origin, since, text.what, admin.Some(slices.Compact(slices.Sorted(slices.Values(places[format]))))),
-			fmt.Sprintf("Return to %s or later instead. For %s, first %s.", since, origin, text.remedy))
+			fmt.Sprintf("Roll back to %s or later instead. For %s, first %s.", since, origin, text.remedy))
 	}
 	found = append(found, checkOldFormat(s, programs, origin)...)
 	if len(unchecked) > 0 && origin < kafkaversion.Newest {
 		found.add(Note, fmt.Sprintf("It is not known yet whether Apache Kafka %s could read %s.", origin, admin.Some(unchecked)),
-			"Before you return to it, run doctor again, as a user who may describe the cluster.").Kind = Incomplete
+			"Before you roll back to it, run doctor again, as a user who may describe the cluster.").Kind = Incomplete
 	}
 	return found
 }
@@ -179,7 +179,7 @@ func checkOldFormat(s *admin.ClusterState, programs admin.Programs, origin kafka
 		}
 	}
 	if returning := (interbroker.Peer{Release: origin}); len(places) > 0 && returning.ObeysMessageFormat() {
-		found.add(Note, fmt.Sprintf("The way back to Apache Kafka %s is closed. It would write an old message format, which understudy's "+
+		found.add(Note, fmt.Sprintf("A rollback to Apache Kafka %s is not possible. It would write an old message format, which understudy's "+
 			"brokers cannot follow: %s.", origin, admin.Some(places)), "Remove these settings before the first of Apache's brokers returns.")
 	}
 	return found

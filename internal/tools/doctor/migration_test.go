@@ -35,7 +35,7 @@ func TestMigration(t *testing.T) {
 		{admin.Programs{Apache: peers{2: {Ancient: true}}}, []string{interbroker.StopAll, "would not start with it"}},
 		{admin.Programs{Apache: peers{1: {Ancient: true}}, Ours: ours(309)}, []string{"critical Broker 1"}},
 		{admin.Programs{Others: []int32{1}}, []string{"not in ZooKeeper mode"}},
-		{admin.Programs{Ours: ours(303)}, []string{"note The way back to Apache Kafka 3.3 is closed"}},
+		{admin.Programs{Ours: ours(303)}, []string{"note A rollback to Apache Kafka 3.3 is not possible"}},
 		{admin.Programs{Ours: ours(305)}, nil},
 	} {
 		found := CheckMigration(state, test.programs)

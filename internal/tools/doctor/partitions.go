@@ -153,7 +153,7 @@ func checkPartitions(s *admin.ClusterState) Findings {
 		}
 		found.add(Warning, fmt.Sprintf("Broker %d is down. Its replicas: %d.", id, g.byDeadBroker[id]), remedy).Kind = BrokerDown
 	}
-	add(Warning, g.lagging, "Partitions with replicas that are not in sync, although their brokers run", makeRoom+lagRemedy(s, g.laggards))
+	add(Warning, g.lagging, "Under-replicated partitions, although their brokers run", makeRoom+lagRemedy(s, g.laggards))
 	add(Warning, g.fewerCopies, "Partitions that acknowledge records with fewer copies than min.insync.replicas, "+
 		"because they do not have so many replicas", addReplicas)
 	if len(g.noSpare) > 0 {
@@ -187,7 +187,7 @@ func checkLeaders(s *admin.ClusterState, g *partitionGroups) Findings {
 			return
 		}
 		p := partitions[at]
-		f.LastResort = fmt.Sprintf("Only if these disks are lost, or have lost records in a power failure: this elects a leader of %v that may lack acknowledged records.", p)
+		f.LastResort = fmt.Sprintf("Only if these disks are lost, or have lost records in a power failure: this unclean election gives %v a leader that may lack acknowledged records.", p)
 		if len(partitions) > 1 {
 			f.LastResort += " If that holds for every partition without a leader, give --all-topic-partitions in place of --topic and --partition."
 		}
@@ -236,7 +236,7 @@ func adviseOnMovedRecords(s *admin.ClusterState, finding *Finding, p *admin.Part
 		finding.Remedy = fmt.Sprintf("More of %v is on %s, unassigned. If ZooKeeper was restored, repeat the reassignments since the backup. "+
 			"If not, add %[2]s to its replicas. Then run doctor again. If that does not help: ", p, admin.BrokerList(unassigned)) + finding.Remedy
 	case len(assigned) > 0 && p.Moves():
-		finding.LastResort = fmt.Sprintf("More of %v is on %s. If it has moved there since a restored backup, this election finds its records. "+
+		finding.LastResort = fmt.Sprintf("More of %v is on %s. If it has moved there since a restored backup, this unclean election finds its records. "+
 			"Otherwise run it only if the disks are lost: the leader may lack acknowledged records.", p, admin.BrokerList(assigned))
 	}
 }

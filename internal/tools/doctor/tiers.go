@@ -97,7 +97,7 @@ func (r tieredReplicas) checkGaps() (found Findings) {
 	first, gap := gaps[0], gaps[0].Tier.Remote.Gap
 	one := found.add(Critical, fmt.Sprintf("Partitions with records that are in neither tier, at which consumers stop: %v. The first lacks the offsets %d to %d.",
 		gaps, gap[0], gap[1]-1),
-		"If "+admin.RemoteMetadataTopic+" has lost records, "+`"understudy tier restore `+first.Topic+`" finds the segments that the store still has. `+
+		"If "+admin.RemoteMetadataTopic+" has lost records, "+`"understudy tier restore `+first.Topic+`" finds the segments that the object store still has. `+
 			`Until then, "understudy group reset" moves a group past the gap.`)
 	one.Kind, one.Topic = RecordsLost, first.Topic
 	one.LastResort = fmt.Sprintf(`To give up all records before the end of the gap, run "understudy tool kafka-delete-records" with this file: `+
@@ -116,11 +116,11 @@ func (r tieredReplicas) checkWaiting() (found Findings) {
 	})
 	if len(stalled) > 0 {
 		found.add(Warning, fmt.Sprintf("Partitions whose backlog for tiered storage has not moved for %s or more: %v.", roughly(stalledCopy), stalled),
-			"Check the store, the network to it, and remote.log.manager.copy.max.bytes.per.second. The disks keep the segments until then.")
+			"Check the object store, the network to it, and remote.log.manager.copy.max.bytes.per.second. The disks keep the segments until then.")
 	}
 	if resuming := r.where(func(t *cluster.TierStatus) bool { return t.Resuming }); len(resuming) > 0 {
-		found.add(Warning, fmt.Sprintf("Empty partitions that serve no client until they have looked for their copies: %v.", resuming),
-			"After a start or a restore, wait. Otherwise check the store, and that "+admin.RemoteMetadataTopic+" has leaders.")
+		found.add(Warning, fmt.Sprintf("Empty partitions that serve no client until they have looked for their remote segments: %v.", resuming),
+			"After a start or a restore, wait. Otherwise check the object store, and that "+admin.RemoteMetadataTopic+" has leaders.")
 	}
 	if loading := r.where(func(t *cluster.TierStatus) bool { return t.Unknown != "" }); len(loading) > 0 {
 		severity := Note
