@@ -34,6 +34,7 @@ func TestOutputs(t *testing.T) {
 }
 
 func TestOnlyIdsAndNumbersVary(t *testing.T) {
+	longtest.Require(t) // needs bash
 	const shown = "It's (zfcsvFLGuYUtWY0jUVe-UA) at 127.0.0.1:9092,\n  after 26 ms.\n…\n7 read: 0 lost\n"
 	const printed = "It's (4gw6QwXmQ3VdE2eOAAAAAA) at 10.0.0.1:19092, after 1.5 s.\nmore\n12 read: 0 lost"
 	for output, want := range map[string]bool{

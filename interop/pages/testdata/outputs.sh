@@ -36,3 +36,9 @@ tiered() {
   seq 1000 | understudy produce events
   until_printed ' 1000 1000 1000 ' <<<"understudy topic show events | tr -s ' '"
 }
+
+# grown starts four brokers, of which the last one has no replica.
+grown() {
+  understudy start --background --brokers 4
+  kafka-topics --bootstrap-server localhost:9092 --create --topic orders --replica-assignment 1:2:3,2:3:1,3:1:2
+}
