@@ -51,6 +51,9 @@ func Last(fsys vfs.FS, dataDir, dataLogDir string) (last jute.Zxid, err error) {
 				return d.Err()
 			})
 		}
+		if err != nil {
+			err = fmt.Errorf("%s: %w", logs[n-1].path, err)
+		}
 	}
 	return last, err
 }
