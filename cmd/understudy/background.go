@@ -19,6 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"understudy/internal/platform/patience"
 	"understudy/internal/tools/cli/tools"
 )
 
@@ -67,7 +68,7 @@ func startInBackground(ctx context.Context, out io.Writer, data string, timeout 
 func awaitReady(ctx context.Context, server *exec.Cmd, timeout time.Duration) (string, error) {
 	ctx, stop := tools.UntilStopped(ctx)
 	defer stop()
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("the cluster did not serve within %v", timeout))
+	ctx, cancel := patience.WithTimeout(ctx, timeout)
 	defer cancel()
 	stdout, err := server.StdoutPipe()
 	if err != nil {
@@ -81,7 +82,11 @@ func awaitReady(ctx context.Context, server *exec.Cmd, timeout time.Duration) (s
 	if spare() && err == nil {
 		return line, nil
 	}
-	return "", cmp.Or(context.Cause(ctx), server.Wait(), errors.New("the server was stopped"))
+	err = cmp.Or(context.Cause(ctx), server.Wait(), errors.New("the server was stopped"))
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("the cluster did not serve within %v", timeout)
+	}
+	return "", err
 }
 
 func stopCommand() *cobra.Command {
@@ -125,7 +130,9 @@ func stopCluster(out io.Writer, data string) error {
 	if err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("cannot stop process %d: %w", id, err)
 	}
-	for began := time.Now(); time.Since(began) < shutdownBound+2*stopGrace; time.Sleep(10 * time.Millisecond) { // only a parent gets an event
+	waiting, cancel := patience.WithTimeout(context.Background(), shutdownBound+2*stopGrace)
+	defer cancel()
+	for ; waiting.Err() == nil; time.Sleep(10 * time.Millisecond) { // only a parent gets an event
 		if holder, err := lockHolder(lock); err != nil || holder != id {
 			return err
 		}

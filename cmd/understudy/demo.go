@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/platform/patience"
 	"understudy/internal/tools/cli/tools"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
@@ -80,7 +80,7 @@ func demo(ctx context.Context, options demoOptions) error {
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(ctx, tools.StopSignals()...)
+	ctx, stop := tools.UntilStopped(ctx)
 	defer stop()
 	binary, err := os.Executable()
 	if err != nil {
@@ -98,19 +98,22 @@ func demo(ctx context.Context, options demoOptions) error {
 	} else {
 		defer os.RemoveAll(dir)
 	}
-	stage.Cluster, err = trial.NewCluster(fleet.Options{Binary: binary, Dir: dir, LogLevel: "debug", ManualTimes: true, Localhost: true})
+	stage.Cluster, err = trial.NewCluster(fleet.Options{Binary: binary, Dir: dir, LogLevel: "debug", ManualTimes: true, ForUser: true})
 	if err != nil {
 		return err
 	}
 	defer stage.KillAll() // servers that an error left running
 	report := stage.play(ctx, next, every)
+	if ctx.Err() != nil {
+		report.Error = "interrupted"
+	}
 	if options.output == "json" {
 		encoder := json.NewEncoder(os.Stdout)
 		encoder.SetIndent("", "  ")
 		if err := encoder.Encode(report); err != nil {
 			return err
 		}
-	} else {
+	} else if stage.accounted {
 		stage.print(report)
 	}
 	if report.Error != "" {
@@ -130,6 +133,8 @@ type stage struct {
 	out     io.Writer
 	probe   *trial.Probe    // nil without --plug
 	passed  <-chan struct{} // closed when the input file was sent once; nil without one
+	// accounted means that the consumer has had its time to read all records.
+	accounted bool
 }
 
 func (s *stage) say(format string, args ...any) {
@@ -150,7 +155,7 @@ func (s *stage) play(ctx context.Context, next func() ([]byte, error), every tim
 	if err != nil {
 		return fail(err)
 	}
-	defer func() { _ = page.Stop(context.WithoutCancel(ctx)) }() // requests that are still in flight end with the process
+	defer func() { _ = page.Stop(ctx) }() // requests that are still in flight end with the process
 	s.say("to watch them, open %s (--kills 100 takes longer)", page.URL())
 	err = s.StartLoad(ctx, trial.LoadConfig{
 		Topic: demoTopic, Partitions: demoPartitions, Replicas: 3, MinInsync: 2,
@@ -168,6 +173,9 @@ func (s *stage) play(ctx context.Context, next func() ([]byte, error), every tim
 	}
 	for kill := range s.options.kills {
 		outcome, err := s.killLeader(ctx, kill)
+		if errors.Is(err, context.Canceled) { // after an interrupt, the caller replaces the error
+			err = fmt.Errorf("the cluster has not recovered within %v: %w", recoveryBound, err)
+		}
 		if err != nil {
 			report.Error = oneLine(err)
 			break
@@ -178,13 +186,20 @@ func (s *stage) play(ctx context.Context, next func() ([]byte, error), every tim
 		select {
 		case <-s.passed:
 		case <-ctx.Done():
-			report.Error = "interrupted before the file was sent once"
 		}
 	}
+	if ctx.Err() != nil {
+		s.Load.Abandon()
+		return report
+	}
 	s.say("the producer has stopped; the consumer reads the rest")
-	finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoveryBound)
+	finishing, cancel := patience.WithTimeout(ctx, recoveryBound)
 	defer cancel()
-	report.Records, err = s.Load.Finish(finishing)
+	records, err := s.Load.Finish(finishing)
+	if ctx.Err() != nil { // records that are still unread would count as lost
+		return report
+	}
+	report.Records, s.accounted = records, true
 	if err != nil && report.Error == "" {
 		report.Error = oneLine(err)
 	}
@@ -221,7 +236,7 @@ func (s *stage) explainLast(ctx context.Context) (string, error) {
 // killLeader kills the leader of one partition, which usually leads others, too, and starts it
 // again. kill, the number of the kill, selects the partition.
 func (s *stage) killLeader(ctx context.Context, kill int) (trial.Outcome, error) {
-	bounded, cancel := context.WithTimeout(ctx, recoveryBound)
+	bounded, cancel := patience.WithTimeout(ctx, recoveryBound)
 	defer cancel()
 	if err := s.Load.AwaitInSync(bounded, false); err != nil {
 		return trial.Outcome{}, err

@@ -96,6 +96,32 @@ type Client struct {
 // ErrNoBroker means that none of the brokers that the user has named answers.
 var ErrNoBroker = errors.New("no broker answers")
 
+// ConnectUntil is Connect, but returns when ctx ends. The client library cannot be interrupted while it waits for a
+// server's first answer, so the attempt ends in the background.
+func (c Connection) ConnectUntil(ctx context.Context, warnings io.Writer, more ...kgo.Opt) (*Client, error) {
+	type result struct {
+		client *Client
+		err    error
+	}
+	done := make(chan result)
+	go func() {
+		client, err := c.Connect(warnings, more...)
+		select {
+		case done <- result{client, err}:
+		case <-ctx.Done():
+			if err == nil {
+				client.Close()
+			}
+		}
+	}()
+	select {
+	case connected := <-done:
+		return connected.client, connected.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
 // Connect connects to the brokers.
 func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error) {
 	if c.Servers == "" {

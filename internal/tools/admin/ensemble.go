@@ -56,7 +56,7 @@ func (c Connection) LocateEnsemble(ctx context.Context) (ensemble Ensemble, err 
 	if ensemble.Config, err = ZooKeeperClient(c.ZooKeeper); err != nil || ensemble.Servers != "" {
 		return ensemble, err
 	}
-	client, err := c.Connect(io.Discard)
+	client, err := c.ConnectUntil(ctx, io.Discard)
 	if err != nil {
 		return ensemble, err
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
@@ -88,7 +87,7 @@ func (t *target) connect(cmd *cobra.Command, options ...kgo.Opt) (*session, erro
 		}
 		options = append(own, options...)
 	}
-	client, err := to.Connect(cmd.ErrOrStderr(), options...)
+	client, err := to.ConnectUntil(cmd.Context(), cmd.ErrOrStderr(), options...)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +108,7 @@ func (t *target) with(cmd *cobra.Command, options []kgo.Opt, work func(ctx conte
 		return err
 	}
 	defer s.Close()
-	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
+	ctx, stop := tools.UntilSignal(cmd.Context(), os.Interrupt)
 	defer stop()
 	out := &tools.Output{To: s.out}
 	s.out = out

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os/signal"
 	"path/filepath"
 	"strings"
 	"time"
@@ -66,7 +65,7 @@ func clusterName(cluster string, to admin.Connection) string {
 }
 
 func runConsole(cmd *cobra.Command, config console.Config) error {
-	ctx, stop := signal.NotifyContext(cmd.Context(), tools.StopSignals()...)
+	ctx, stop := tools.UntilStopped(cmd.Context())
 	defer stop()
 	server, err := console.Start(config)
 	if err != nil {

@@ -188,7 +188,7 @@ func (r *reading) run(ctx context.Context, s *session, topic string) (err error)
 			}
 		}
 	}
-	consumer, err := s.to.Connect(io.Discard, append(options, kgo.KeepControlRecords(), r.isolation())...)
+	consumer, err := s.to.ConnectUntil(ctx, io.Discard, append(options, kgo.KeepControlRecords(), r.isolation())...)
 	if err != nil {
 		return err
 	}

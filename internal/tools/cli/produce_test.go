@@ -55,7 +55,9 @@ func TestProduceTakesKeyHeadersAndPartition(t *testing.T) {
 	for _, c := range [][3]string{
 		{`{"id":42}`, "a --record-key 42 -H x=1,2 -H y==  -p 1", `^$`},
 		{"\ufeff\n" + `{"value":"v","partition":0}` + "\n \r\n", "a --json -o json -p 1", `"records": 1,`},
-		{"\n\n{", "a --json", "line 3"},
+		{"\n\n{", "a --json", "line 3.*jq -c \\. "},
+		{`[{"value":"v"}]`, "a --json", `JSON array.*jq -c '\.\[\]'`},
+		{"[\n  {", "a --json", "line 1.*JSON array"},
 		{"left42right", "a --key 42 -p 1", "WARN.*--record-key"},
 		{"\ufeffk:v\r\n", "a --key : -p 1", `^$`},
 		{"\xff\xfek\x00:\x00v\x00\r\x00\n\x00", "a --key : -p 1", "UTF-16"},

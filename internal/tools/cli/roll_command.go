@@ -16,9 +16,11 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/platform/patience"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli/tools"
 	"understudy/internal/tools/doctor"
 )
 
@@ -41,12 +43,15 @@ With --coordinators, it restarts the coordinators, the leader last. Each must be
 host in $COORDINATOR_HOST and its port for clients in $COORDINATOR_PORT:
     understudy roll --coordinators --run 'ssh "$COORDINATOR_HOST" systemctl restart understudy-coordinator'`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, stop := tools.UntilStopped(cmd.Context()) // the operator's command ends with this one
+			defer stop()
+			cmd.SetContext(ctx)
 			r.progress = cmd.ErrOrStderr()
 			run := func(ctx context.Context, variables ...string) error {
 				if err := checkVariables(variables); err != nil {
 					return err
 				}
-				return runInShell(ctx, cmd.ErrOrStderr(), command, leaveRunning, variables...)
+				return runAtTerminal(ctx, cmd.ErrOrStderr(), command, variables...)
 			}
 			if ensemble {
 				return t.rollEnsemble(cmd, r.pace, run)
@@ -321,16 +326,17 @@ const reportEvery = 10 * time.Second
 func (p pace) poll(ctx context.Context, settle time.Duration, check func() (problem string)) error {
 	next := time.NewTicker(100 * time.Millisecond)
 	defer next.Stop()
-	began := time.Now()
+	late, cancel := patience.WithTimeout(context.WithoutCancel(ctx), p.limit)
+	defer cancel()
 	var reported time.Time
-	for healthySince := began; ; {
+	for healthySince := time.Now(); ; {
 		problem := check()
 		if problem != "" && time.Since(reported) >= reportEvery {
 			fmt.Fprintf(p.progress, "Waiting: %s\n", problem)
 			reported = time.Now()
 		}
 		switch {
-		case problem != "" && time.Since(began) > p.limit:
+		case problem != "" && late.Err() != nil:
 			return fmt.Errorf("%s (waited for %v)", problem, p.limit)
 		case problem != "":
 			healthySince = time.Now()

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"os/signal"
 	"slices"
 	"time"
 
@@ -27,8 +25,7 @@ type ensembleRoller struct {
 }
 
 func (t *target) rollEnsemble(cmd *cobra.Command, pace pace, restart func(ctx context.Context, variables ...string) error) error {
-	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
-	defer stop()
+	ctx := cmd.Context()
 	ensemble, err := admin.FindEnsemble(ctx, t.cluster)
 	if err != nil {
 		return err

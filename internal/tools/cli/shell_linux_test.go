@@ -6,29 +6,45 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
+	"time"
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/checks/terminal"
 )
 
 func TestACommandEndsWithItsChildren(t *testing.T) {
 	longtest.Slow(t) // it needs sh
 	const child = `sh -c 'echo $$; exec sleep 600'`
+	type runner func(ctx context.Context, output *os.File, command string) error
+	ofSwitch := func(rest leftovers) runner {
+		return func(ctx context.Context, output *os.File, command string) error {
+			return runInShell(ctx, output, command, rest)
+		}
+	}
+	ofRoll := func(ctx context.Context, output *os.File, command string) error {
+		return runAtTerminal(ctx, output, command)
+	}
 	for name, test := range map[string]struct {
 		command string
-		rest    leftovers
+		run     runner
 	}{
-		"a step":                   {child + "; true", leaveRunning},
-		"a step with its group":    {"timeout 600 " + child + "; true", leaveRunning},
-		"a step in the background": {child + " &", awaitOrEnd},
-		"a step without SIGTERM":   {"trap '' TERM; " + child + "; true", leaveRunning},
+		"a step":                         {child + "; true", ofSwitch(leaveRunning)},
+		"a step with its group":          {"timeout 600 " + child + "; true", ofSwitch(leaveRunning)},
+		"a step in the background":       {child + " &", ofSwitch(awaitOrEnd)},
+		"a step without SIGTERM":         {"trap '' TERM; " + child + "; true", ofSwitch(leaveRunning)},
+		"a roll's step":                  {child + "; true", ofRoll},
+		"a roll's step with its group":   {"timeout 600 " + child + "; true", ofRoll},
+		"a roll's step without a parent": {"(" + child + " &); sleep 600", ofRoll},
+		"a roll's step without SIGTERM":  {"trap '' TERM; " + child + "; true", ofRoll},
 	} {
 		said, output, err := os.Pipe()
 		must.NoError(t, err)
 		ctx, interrupt := context.WithCancel(t.Context())
 		ended := make(chan error)
-		go func() { ended <- runInShell(ctx, output, test.command, test.rest) }()
+		go func() { ended <- test.run(ctx, output, test.command) }()
 		var id int
 		_, err = fmt.Fscan(said, &id)
 		interrupt()
@@ -36,6 +52,43 @@ func TestACommandEndsWithItsChildren(t *testing.T) {
 		must.NoError(t, errors.Join(err, said.Close(), output.Close()))
 		if state, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", id)); failure == nil || (err == nil && !bytes.Contains(state, []byte(") Z "))) {
 			t.Errorf("%s: the result is %v, and the child %s", name, failure, state)
+		}
+	}
+}
+
+// asOperator is the variable with which TestCommandsThatAsk runs itself at a terminal.
+const asOperator = "UNDERSTUDY_TEST_OPERATOR"
+
+func TestCommandsThatAsk(t *testing.T) {
+	const ask = `echo Password: >/dev/tty; [ "$(head -n 1 /dev/tty)" = secret ]` // as ssh asks
+	switch os.Getenv(asOperator) {
+	case "takeover":
+		all := takeover{pace: pace{limit: time.Hour}, members: []string{"a:1", "b:1", "c:1"}}
+		fmt.Printf("result: %v.\n", all.execute(t.Context(), ask))
+		return
+	case "switch":
+		fmt.Printf("result: %v.\n", runInShell(t.Context(), os.Stderr, ask, awaitOrEnd))
+		return
+	}
+	longtest.Slow(t) // it needs sh
+	program, err := os.Executable()
+	must.NoError(t, err)
+	for command, questions := range map[string]int{"takeover": 3, "switch": 1} {
+		term := terminal.Open(t, "", append(os.Environ(), asOperator+"="+command, "PROGRAM="+program))
+		term.Type(`"$PROGRAM" -test.run=^TestCommandsThatAsk$` + "\n")
+		for range questions {
+			term.Await("Password:")
+		}
+		term.Type(terminal.CtrlZ)
+		term.Await("Stopped")
+		term.Type("fg\n")
+		term.Await("TestCommandsThatAsk")
+		for range questions {
+			term.Type("secret\n")
+		}
+		term.Await("result: ")
+		if result := term.Await("."); !strings.Contains(result, "<nil>") {
+			t.Errorf("%s: %s", command, result)
 		}
 	}
 }

@@ -7,5 +7,8 @@ import (
 	"os/exec"
 )
 
-// runWithChildren ends only the shell, because there are no process groups.
-func runWithChildren(_ context.Context, shell *exec.Cmd, _ leftovers) error { return shell.Run() }
+// These end only the shell, because there are no process groups.
+
+func runInThisGroup(shell *exec.Cmd) error { return shell.Run() }
+
+func runInOwnGroup(_ context.Context, shell *exec.Cmd, _ leftovers) error { return shell.Run() }

@@ -3,22 +3,39 @@
 package cli
 
 import (
-	"bytes"
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
-	"path/filepath"
-	"sync"
+	"slices"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-func runWithChildren(ctx context.Context, shell *exec.Cmd, rest leftovers) error {
+func runInThisGroup(shell *exec.Cmd) error {
+	mark := "UNDERSTUDY_COMMAND=" + rand.Text()
+	shell.Env = append(shell.Env, mark)
+	shell.Cancel = func() error {
+		marked(shell.Process.Pid, mark).end()
+		return nil
+	}
+	if err := shell.Start(); err != nil {
+		return err
+	}
+	err := shell.Wait()
+	if err != nil {
+		marked(shell.Process.Pid, mark).end()
+	}
+	return err
+}
+
+func runInOwnGroup(ctx context.Context, shell *exec.Cmd, rest leftovers) error {
 	// The guard kills the command's group if this process dies, and so closes the pipe.
 	guard := exec.Command("sh", "-c", `read group || exit; read never; kill -s KILL -- "-$group"`)
 	guard.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -31,20 +48,27 @@ func runWithChildren(ctx context.Context, shell *exec.Cmd, rest leftovers) error
 	}
 	defer func() { _, _ = guard.Process.Kill(), guard.Wait() }()
 
-	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	defer lendTerminal(shell.SysProcAttr)()
+	tty := openTerminal()
+	defer tty.close()
+	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Foreground: tty.isOurs(), Ctty: int(tty)}
+	var cancelled error // it is read after Wait
 	shell.Cancel = func() error {
-		family{shell.Process.Pid: true}.end()
+		cancelled = ctx.Err()
+		groupsOf(shell.Process.Pid).end()
 		return nil
 	}
+	lent := shell.SysProcAttr.Foreground
 	if err := shell.Start(); err != nil {
+		tty.takeBack(lent)
 		return err
 	}
 	fmt.Fprintln(toGuard, shell.Process.Pid)
-	children := family{shell.Process.Pid: true}
-	err = shell.Wait()
+	children := groupsOf(shell.Process.Pid)
+	err = tty.wait(shell.Process.Pid, lent)
+	_ = shell.Wait() // the process is gone, but Cancel may still run
+	err = cmp.Or(err, cancelled)
 	if err == nil && rest != leaveRunning && !children.await(ctx) {
-		if rest == awaitOrLeave && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		if rest == awaitOrLeave && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
 			fmt.Fprintln(shell.Stderr, "WARN: the command has left processes running; start servers with setsid, so that nothing waits for them")
 			return nil
 		}
@@ -56,85 +80,72 @@ func runWithChildren(ctx context.Context, shell *exec.Cmd, rest leftovers) error
 	return err
 }
 
-// lending is held by the command that has the terminal.
-var lending sync.Mutex
+// ownTerminal is a descriptor of this process's terminal, or -1. Only the process group in its foreground can ask for
+// passwords, and only that group gets Ctrl-C and Ctrl-Z.
+type ownTerminal int
 
-// lendTerminal lets a new process group ask for passwords, and get Ctrl-C, if this process could.
-func lendTerminal(to *syscall.SysProcAttr) (takeBack func()) {
-	terminal, err := os.OpenFile("/dev/tty", os.O_RDWR, 0)
+func openTerminal() ownTerminal {
+	descriptor, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return func() {}
+		return -1
 	}
-	descriptor, own := int(terminal.Fd()), syscall.Getpgrp()
-	if foreground, err := unix.IoctlGetInt(descriptor, unix.TIOCGPGRP); err != nil || foreground != own || !lending.TryLock() {
-		return func() { terminal.Close() }
-	}
-	to.Foreground, to.Ctty = true, descriptor
-	return func() {
-		defer lending.Unlock()
-		defer terminal.Close()
-		signal.Ignore(syscall.SIGTTOU)                               // it would stop this process
-		_ = unix.IoctlSetPointerInt(descriptor, unix.TIOCSPGRP, own) // the terminal may be gone
+	return ownTerminal(descriptor)
+}
+
+func (t ownTerminal) close() {
+	if t >= 0 {
+		_ = unix.Close(int(t))
 	}
 }
 
-// family has the process groups of a command.
-type family map[int]bool
+func (t ownTerminal) isOurs() bool {
+	foreground, err := unix.IoctlGetInt(int(t), unix.TIOCGPGRP)
+	return err == nil && foreground == syscall.Getpgrp()
+}
 
-// runs reports whether a process is left. With /proc, it ignores zombies, and adds the groups that children have made, as
-// timeout(1) does.
-func (f family) runs() (runs bool) {
-	files, _ := filepath.Glob("/proc/[0-9]*/stat")
-	if len(files) == 0 {
-		return f.signal(0)
+func (t ownTerminal) takeBack(lent bool) {
+	if lent {
+		signal.Ignore(syscall.SIGTTOU)                                         // it would stop this process
+		_ = unix.IoctlSetPointerInt(int(t), unix.TIOCSPGRP, syscall.Getpgrp()) // the terminal may be gone
 	}
-	parents, groups := map[int]int{}, map[int]int{}
-	for _, file := range files {
-		var id, parent, group int
-		var state string
-		line, _ := os.ReadFile(file) // "ID (NAME) STATE PARENT GROUP …", or nothing if it has ended
-		fields := filepath.Base(filepath.Dir(file)) + string(line[bytes.LastIndexByte(line, ')')+1:])
-		if _, err := fmt.Sscan(fields, &id, &state, &parent, &group); err == nil && state != "Z" {
-			parents[id], groups[id] = parent, group
-		}
-	}
-	for known := 0; known < len(f); {
-		known = len(f)
-		for id, group := range groups {
-			if f[group] || (id == group && f[groups[parents[id]]]) {
-				f[group], runs = true, true
+}
+
+// wait waits for the leader of a process group, and takes the terminal back. If the terminal stops that group, this
+// process stops, too: the user's shell knows no other.
+func (t ownTerminal) wait(leader int, lent bool) error {
+	defer func() { t.takeBack(lent) }()
+	for {
+		var status syscall.WaitStatus
+		_, err := syscall.Wait4(leader, &status, syscall.WUNTRACED, nil)
+		switch {
+		case errors.Is(err, syscall.EINTR):
+		case err != nil:
+			return err
+		case status.Signaled():
+			return fmt.Errorf("signal: %v", status.Signal())
+		case status.Exited() && status.ExitStatus() != 0:
+			return fmt.Errorf("exit status %d", status.ExitStatus())
+		case status.Exited():
+			return nil
+		case t >= 0 && slices.Contains([]syscall.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}, status.StopSignal()):
+			if lent || !t.isOurs() { // otherwise it has asked after fg, and only lacks the terminal
+				t.takeBack(lent)
+				suspend()
 			}
+			lent = t.isOurs() && unix.IoctlSetPointerInt(int(t), unix.TIOCSPGRP, leader) == nil
+			_ = syscall.Kill(-leader, syscall.SIGCONT) // it may have ended
 		}
 	}
-	return runs
 }
 
-func (f family) signal(number syscall.Signal) (found bool) {
-	for group := range f {
-		found = syscall.Kill(-group, number) == nil || found
-	}
-	return found
-}
-
-// await reports whether all processes have ended before ctx.
-func (f family) await(ctx context.Context) bool {
-	for f.runs() {
-		select {
-		case <-ctx.Done():
-			return false
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
-	return true
-}
-
-func (f family) end() {
-	for _, number := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
-		if f.runs() {
-			f.signal(number)
-			ctx, cancel := context.WithTimeout(context.Background(), endGrace)
-			f.await(ctx)
-			cancel()
-		}
+// suspend stops this process group as Ctrl-Z does, and returns when it continues.
+func suspend() {
+	continued := make(chan os.Signal, 1)
+	signal.Notify(continued, syscall.SIGCONT)
+	defer signal.Stop(continued)
+	_ = syscall.Kill(0, syscall.SIGTSTP) // a process may signal itself
+	select {
+	case <-continued:
+	case <-time.After(time.Second): // the system stops no group that no shell could continue
 	}
 }

@@ -3,11 +3,16 @@
 package cli
 
 import (
+	"context"
+	"errors"
+	"net"
 	"os"
 	"syscall"
 	"testing"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
+	"understudy/internal/tools/admin"
 )
 
 func TestTerminatedMemberCommitsAndLeaves(t *testing.T) {
@@ -20,5 +25,25 @@ func TestTerminatedMemberCommitsAndLeaves(t *testing.T) {
 	s.expect("group show g", "empty, .* READER a 0 1 1 0 - ok$")
 	if _, err := s.execute(t.Context(), "consume a -n 2", &meanwhile{terminate}); err == nil {
 		t.Error("one of two records is a success")
+	}
+}
+
+// A server that stands still accepts connections, and answers nothing.
+func TestInterruptWhileAServerIsSilent(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	must.NoError(t, err)
+	defer silent.Close()
+	ctx, interrupt := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() {
+		_, err := admin.Connection{Servers: silent.Addr().String()}.LocateEnsemble(ctx)
+		ended <- err
+	}()
+	conn, err := silent.Accept()
+	must.NoError(t, err)
+	defer conn.Close()
+	interrupt()
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Error(err)
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/coordination/znode"
+	"understudy/internal/platform/patience"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/config"
 	"understudy/internal/tools/admin"
@@ -60,7 +62,10 @@ you interrupt before all have, --undo runs instead of --start. After --start not
 			for _, warning := range warnings {
 				fmt.Fprintln(t.progress, "Warning:", warning)
 			}
-			if err := errors.Join(t.checkMembers(ctx, settings), t.checkData(settings)); err != nil {
+			if err = t.checkMembers(ctx, settings); err == nil {
+				t.beginLog(ctx, settings)
+			}
+			if err := errors.Join(err, t.checkData(settings)); err != nil {
 				return err
 			}
 			t.checkWords(ctx, settings)
@@ -128,6 +133,17 @@ func (t *takeover) checkWords(ctx context.Context, settings *config.Zoo) {
 		fmt.Fprintf(t.progress, "Warning: %s answers %s, and a coordinator with this zoo.cfg does not. "+
 			"If health checks or monitoring ask, first write into each zoo.cfg: 4lw.commands.whitelist=%s\n",
 			t.members[0], strings.Join(lost, ", "), strings.Join(slices.Concat(listed, lost), ","))
+	}
+}
+
+// beginLog opens a session if the member has no transaction. Without any log, the files of an unused ensemble look
+// like those of one whose log is lost.
+func (t *takeover) beginLog(ctx context.Context, settings *config.Zoo) {
+	if last, err := apache.Last(vfs.OS(), settings.DataDir, settings.DataLogDir); err == nil && uint32(last) == 0 {
+		_ = t.onAll(func(address string) error { // checkData reports the consequence
+			_, err := t.root(ctx, address)
+			return err
+		})
 	}
 }
 
@@ -210,12 +226,12 @@ func (t *takeover) root(ctx context.Context, servers string) (zkclient.Result, e
 }
 
 func (t *takeover) execute(ctx context.Context, command string) error {
-	ctx, cancel := context.WithTimeout(ctx, t.limit)
+	ctx, cancel := patience.WithTimeout(ctx, t.limit)
 	defer cancel()
 	return t.onAll(func(address string) error {
 		host, port, _ := net.SplitHostPort(address) // it was reached
-		if err := runInShell(ctx, os.Stderr, command, leaveRunning, "COORDINATOR_HOST="+host, "COORDINATOR_PORT="+port); err != nil {
-			return fmt.Errorf("%s: %w", command, err)
+		if err := runAtTerminal(ctx, os.Stderr, command, "COORDINATOR_HOST="+host, "COORDINATOR_PORT="+port); err != nil {
+			return fmt.Errorf("%s: %w", command, cmp.Or(context.Cause(ctx), err))
 		}
 		return nil
 	})

@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode/utf16"
 
+	"understudy/internal/platform/patience"
 	"understudy/internal/platform/port"
 	"understudy/internal/process/config"
 )
@@ -42,8 +43,9 @@ type Options struct {
 	// MemberHost and BrokerHost choose the address of each server, for servers in network
 	// namespaces; nil means 127.0.0.1. Ports are chosen to be free on 127.0.0.1.
 	MemberHost, BrokerHost func(id int) string
-	// Localhost lets clients connect at ::1, too. It is for servers on 127.0.0.1.
-	Localhost bool
+	// ForUser is for servers on a user's machine. They listen on both addresses of localhost, ignore the
+	// variables that the user has set for Apache's servers, and end with this process.
+	ForUser bool
 	// SecondListener names a second listener of each broker, on a free port; "" means none.
 	SecondListener string
 }
@@ -135,7 +137,7 @@ func (f *Fleet) configureEnsemble(ports []int) error {
 		settings["clientPort"] = fmt.Sprint(ports[3*i])
 		host := hostOf(f.options.MemberHost, id)
 		settings["clientPortAddress"] = host
-		if f.options.Localhost {
+		if f.options.ForUser {
 			settings["clientPortAddress"] = port.Localhost
 		}
 		maps.Copy(settings, f.options.MemberProperties)
@@ -173,7 +175,7 @@ func (f *Fleet) configureBrokers(ports []int) error {
 			"transaction.state.log.num.partitions":     "6",
 			"group.initial.rebalance.delay.ms":         "0",
 		}
-		if f.options.Localhost {
+		if f.options.ForUser {
 			settings["listeners"] = strings.ReplaceAll(listeners, "127.0.0.1", port.Localhost)
 		}
 		key, data := config.LogInto(filepath.Join(dir, "data"))
@@ -298,12 +300,18 @@ func (f *Fleet) KillAll() { f.Nodes().Kill() }
 
 // Start runs the node's process and waits until it is ready.
 func (n *Node) Start(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, n.fleet.options.StartTimeout)
+	ctx, cancel := patience.WithTimeout(ctx, n.fleet.options.StartTimeout)
 	defer cancel()
 	program := n.Program()
 	spec := ProcessSpec{
 		Name: n.Name, Command: program.Command(n.role, n.config), Dir: n.dir, LogFile: n.logFile,
 		OnLog: n.fleet.options.OnLog, Terminated: program.Terminated,
+	}
+	if n.fleet.options.ForUser {
+		spec.Guarded = true
+		for _, name := range config.MemberVariables { // they include a broker's
+			spec.Env = append(spec.Env, name+"=")
+		}
 	}
 	if program.Await != nil {
 		spec.Await = func(ctx context.Context) error { return program.Await(ctx, n.role, n.Addr) }

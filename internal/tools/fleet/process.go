@@ -51,6 +51,7 @@ type ProcessSpec struct {
 	Command []string // the program and its arguments
 	Dir     string   // working directory
 	Env     []string // added to this process's environment
+	Guarded bool     // it ends with this process, even after kill -9
 	LogFile string   // stderr is appended here; "" keeps nothing
 	OnLog   func(LogLine)
 	// Await returns when the server serves, for programs that do not print our ready line.
@@ -93,6 +94,10 @@ func Start(ctx context.Context, spec ProcessSpec) (*Process, error) {
 	if err := command.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", spec.Name, err)
 	}
+	release := func() {}
+	if spec.Guarded {
+		release = guard(command.Process.Pid)
+	}
 	p := &Process{Name: spec.Name, spec: spec, command: command, exited: make(chan struct{})}
 	ready := make(chan string, 1)
 	tail := &lastLines{}
@@ -102,6 +107,7 @@ func Start(ctx context.Context, spec ProcessSpec) (*Process, error) {
 	go func() {
 		readers.Wait()
 		p.exit = command.Wait()
+		release()
 		if logFile != nil {
 			logFile.Close()
 		}
@@ -123,7 +129,7 @@ func Start(ctx context.Context, spec ProcessSpec) (*Process, error) {
 		return nil, fmt.Errorf("%s ended before it was ready: %w; its last lines:\n%s", spec.Name, errOr(p.exit, "exit status 0"), tail)
 	case <-ctx.Done():
 		p.Kill()
-		return nil, fmt.Errorf("%s was not ready in time: %w; its last lines:\n%s", spec.Name, ctx.Err(), tail)
+		return nil, fmt.Errorf("%s was not ready in time: %w; its last lines:\n%s", spec.Name, context.Cause(ctx), tail)
 	}
 }
 

@@ -104,7 +104,7 @@ func runACLs(ctx context.Context, terminal Terminal, args *arguments) error {
 			return err
 		}
 	}
-	client, err := connectTool(terminal, args, "command-config")
+	client, err := connectTool(ctx, terminal, args, "command-config")
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func runAPIVersions(ctx context.Context, terminal Terminal, args *arguments) err
 	if err := args.require("bootstrap-server"); err != nil {
 		return err
 	}
-	client, err := connectTool(terminal, args, "command-config")
+	client, err := connectTool(ctx, terminal, args, "command-config")
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func runCluster(ctx context.Context, terminal Terminal, args *arguments) error {
 	if servers == "" {
 		return errors.New("Please specify --bootstrap-server.")
 	}
-	client, err := admin.Connection{Servers: servers, Properties: properties}.Connect(terminal.Err)
+	client, err := admin.Connection{Servers: servers, Properties: properties}.ConnectUntil(ctx, terminal.Err)
 	if err != nil {
 		return err
 	}

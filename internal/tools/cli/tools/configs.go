@@ -140,7 +140,7 @@ func runConfigs(ctx context.Context, terminal Terminal, args *arguments) error {
 	if args.has("alter") && args.one("add-config", "add-config-file") == "" && !args.has("delete-config") {
 		return usageError("At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter")
 	}
-	client, err := connectTool(terminal, args, "command-config")
+	client, err := connectTool(ctx, terminal, args, "command-config")
 	if err != nil {
 		return err
 	}

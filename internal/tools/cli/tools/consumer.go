@@ -95,7 +95,7 @@ func runConsumer(ctx context.Context, terminal Terminal, args *arguments) error 
 	if err != nil {
 		return err
 	}
-	client, err := admin.Connection{Servers: args.text("bootstrap-server"), Properties: properties}.Connect(terminal.Err, options...)
+	client, err := admin.Connection{Servers: args.text("bootstrap-server"), Properties: properties}.ConnectUntil(ctx, terminal.Err, options...)
 	if err != nil {
 		return err
 	}

@@ -73,7 +73,7 @@ func runConsumerPerformance(ctx context.Context, terminal Terminal, args *argume
 		GroupBalancers(), kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) {
 			m.joined.CompareAndSwap(0, max(time.Since(m.joining).Milliseconds(), 1))
 		}))
-	client, err := admin.Connection{Servers: args.text("bootstrap-server"), Properties: properties}.Connect(terminal.Err, options...)
+	client, err := admin.Connection{Servers: args.text("bootstrap-server"), Properties: properties}.ConnectUntil(ctx, terminal.Err, options...)
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func runDeleteRecords(ctx context.Context, terminal Terminal, args *arguments) e
 	if err != nil {
 		return err
 	}
-	retry, err := newRetrier(terminal, args, time.Minute) // Java's default.api.timeout.ms
+	retry, err := newRetrier(ctx, terminal, args, time.Minute) // Java's default.api.timeout.ms
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func runElection(ctx context.Context, terminal Terminal, args *arguments) error 
 			return err
 		}
 	}
-	client, err := connectTool(terminal, args, "admin.config")
+	client, err := connectTool(ctx, terminal, args, "admin.config")
 	if err != nil {
 		return err
 	}

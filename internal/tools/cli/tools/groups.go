@@ -148,14 +148,14 @@ func runGroups(ctx context.Context, terminal Terminal, args *arguments) error {
 	if err := checkGroups(args); err != nil {
 		return err
 	}
-	limit := admin.RequestTimeout
+	limit, unlimited := admin.RequestTimeout, ctx // a failure to connect has its own message
 	if args.has("timeout") {
 		limit = time.Duration(args.number("timeout", 0)) * time.Millisecond
 		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		ctx = limited
 	}
-	retry, err := newRetrier(terminal, args, limit)
+	retry, err := newRetrier(unlimited, terminal, args, limit)
 	if err != nil {
 		return err
 	}

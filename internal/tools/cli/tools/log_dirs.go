@@ -61,7 +61,7 @@ func runLogDirs(ctx context.Context, terminal Terminal, args *arguments) error {
 		slices.Sort(asked)
 		asked = slices.Compact(asked)
 	}
-	client, err := connectTool(terminal, args, "command-config")
+	client, err := connectTool(ctx, terminal, args, "command-config")
 	if err != nil {
 		return err
 	}

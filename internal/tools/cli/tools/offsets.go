@@ -67,7 +67,7 @@ func runOffsets(ctx context.Context, terminal Terminal, args *arguments) error {
 	if err != nil {
 		return err
 	}
-	client, err := connectTool(terminal, args, "command-config")
+	client, err := connectTool(ctx, terminal, args, "command-config")
 	if err != nil {
 		return err
 	}

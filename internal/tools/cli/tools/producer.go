@@ -73,7 +73,7 @@ func runProducer(ctx context.Context, terminal Terminal, args *arguments) error 
 	if err != nil {
 		return err
 	}
-	client, err := admin.Connection{Servers: servers, Properties: properties}.Connect(terminal.Err, options...)
+	client, err := admin.Connection{Servers: servers, Properties: properties}.ConnectUntil(ctx, terminal.Err, options...)
 	if err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func runProducerPerformance(ctx context.Context, terminal Terminal, args *argume
 	if err != nil {
 		return err
 	}
-	client, err := admin.Connection{Servers: take(properties, "bootstrap.servers"), Properties: properties}.Connect(terminal.Err, options...)
+	client, err := admin.Connection{Servers: take(properties, "bootstrap.servers"), Properties: properties}.ConnectUntil(ctx, terminal.Err, options...)
 	if err != nil {
 		return err
 	}

@@ -79,7 +79,7 @@ func runReassign(ctx context.Context, terminal Terminal, args *arguments) error 
 			return err
 		}
 	}
-	client, err := connectTool(terminal, args, "command-config")
+	client, err := connectTool(ctx, terminal, args, "command-config")
 	if err != nil {
 		return err
 	}

@@ -87,6 +87,12 @@ func parseRecord(line string) (*kgo.Record, error) {
 	if !utf8.ValidString(line) { // package json would replace the bytes
 		return nil, errors.New(`it is not UTF-8: write other bytes in base64, with "valueEncoding":"base64"`)
 	}
+	switch text := strings.TrimSpace(line); {
+	case strings.HasPrefix(text, "["):
+		return nil, errors.New(`it is a JSON array, and each record needs a line of its own: jq -c '.[]' writes such lines`)
+	case text == "{":
+		return nil, errors.New(`its object continues in the next line, and each record needs a single line: jq -c . writes such lines`)
+	}
 	const absent = false // no value is a boolean; null would be a tombstone
 	shown := shownRecord{Partition: -1, shownPair: shownPair{Value: absent}}
 	if err := json.Unmarshal([]byte(line), &shown); err != nil {

@@ -33,8 +33,8 @@ type retrier struct {
 	limit    time.Duration // for each step, from its first failure
 }
 
-func newRetrier(terminal Terminal, args *arguments, limit time.Duration) (*retrier, error) {
-	client, err := connectTool(terminal, args, "command-config")
+func newRetrier(ctx context.Context, terminal Terminal, args *arguments, limit time.Duration) (*retrier, error) {
+	client, err := connectTool(ctx, terminal, args, "command-config")
 	return &retrier{client, terminal, args, limit}, err
 }
 
@@ -55,7 +55,7 @@ func (r *retrier) do(ctx context.Context, step func(*admin.Client) error) error 
 		case <-time.After(250 * time.Millisecond): // Kafka's protocol has no event for it
 		}
 		// After most of these errors, kgo keeps the former coordinator or leader in its cache.
-		if fresh, err := connectTool(Terminal{Err: io.Discard}, r.args, "command-config"); err == nil {
+		if fresh, err := connectTool(ctx, Terminal{Err: io.Discard}, r.args, "command-config"); err == nil {
 			r.client.Close()
 			r.client = fresh
 		}

@@ -2,8 +2,10 @@ package tools
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/signal"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -17,12 +19,28 @@ func StopSignals() []os.Signal {
 	return []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP}
 }
 
-// UntilStopped returns a context that ends with one of StopSignals. A command whose output is blocked cannot
-// react, so a later signal ends the process. timeout(1) sends each signal twice.
+// UntilStopped is UntilSignal for StopSignals.
 func UntilStopped(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, stop := signal.NotifyContext(ctx, StopSignals()...)
-	context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, stop) })
-	return ctx, stop
+	return UntilSignal(ctx, StopSignals()...)
+}
+
+// UntilSignal returns a context that ends with one of some signals. A command whose output is blocked cannot
+// react, so a later signal ends the process. timeout(1) sends each signal twice.
+func UntilSignal(parent context.Context, signals ...os.Signal) (context.Context, context.CancelFunc) {
+	ctx, stop := signal.NotifyContext(parent, signals...)
+	var ended atomic.Bool
+	context.AfterFunc(ctx, func() {
+		time.AfterFunc(time.Second, func() {
+			stop()
+			if parent.Err() == nil && !ended.Load() && IsTerminal(os.Stderr) { // of nested calls, the outermost says it
+				fmt.Fprintln(os.Stderr, "understudy: still finishing; a second Ctrl-C ends it immediately")
+			}
+		})
+	})
+	return ctx, func() {
+		ended.Store(true)
+		stop()
+	}
 }
 
 // outliveReader turns SIGPIPE into the error of a write, for the rest of the process.

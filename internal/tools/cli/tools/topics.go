@@ -111,7 +111,7 @@ func runTopics(ctx context.Context, terminal Terminal, args *arguments) error {
 	if err := checkTopics(args); err != nil {
 		return err
 	}
-	client, err := connectTool(terminal, args, "command-config")
+	client, err := connectTool(ctx, terminal, args, "command-config")
 	if err != nil {
 		return err
 	}
@@ -152,12 +152,12 @@ func runTopics(ctx context.Context, terminal Terminal, args *arguments) error {
 
 // connectTool connects to the brokers of --bootstrap-server, with the properties of a file that
 // another option names.
-func connectTool(terminal Terminal, args *arguments, file string) (*admin.Client, error) {
+func connectTool(ctx context.Context, terminal Terminal, args *arguments, file string) (*admin.Client, error) {
 	properties, err := profile.Read(args.text(file))
 	if err != nil {
 		return nil, err
 	}
-	return admin.Connection{Servers: args.text("bootstrap-server"), Properties: properties}.Connect(terminal.Err)
+	return admin.Connection{Servers: args.text("bootstrap-server"), Properties: properties}.ConnectUntil(ctx, terminal.Err)
 }
 
 // warnOfRole is for the tools that would wait, or find nothing, in a standby or a fenced cluster.

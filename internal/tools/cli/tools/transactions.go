@@ -74,7 +74,7 @@ func runTransactions(ctx context.Context, terminal Terminal, args *arguments) er
 	if of.has("help") {
 		return usageError("The options of " + args.command[0] + ":\n" + strings.TrimSuffix(usage(command.options), "\n"))
 	}
-	client, err := connectTool(terminal, args, "command-config")
+	client, err := connectTool(ctx, terminal, args, "command-config")
 	if err != nil {
 		return err
 	}
