@@ -1,9 +1,7 @@
 package main
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,11 +23,14 @@ var groups = []struct {
 
 func command() *cobra.Command {
 	root := &cobra.Command{
-		Use:           "understudy",
-		Short:         "Apache Kafka 3.9 (ZooKeeper mode) and Apache ZooKeeper 3.9 in one program",
-		Version:       version(),
-		SilenceUsage:  true,
-		SilenceErrors: true,
+		Use:                   "understudy",
+		Short:                 "Apache Kafka 3.9 (ZooKeeper mode) and Apache ZooKeeper 3.9 in one program",
+		Version:               version(),
+		SilenceUsage:          true,
+		SilenceErrors:         true,
+		Args:                  cobra.ArbitraryArgs,
+		RunE:                  runGroup,
+		DisableFlagsInUseLine: true,
 	}
 	root.AddCommand(startCommand(), stopCommand(), coordinatorCommand(), brokerCommand(), containerCommand(), verifyCommand(), toolCommand(), versionCommand())
 	root.AddCommand(cli.StrictFlags(demoCommand(), explainCommand())...)
@@ -45,6 +46,9 @@ func command() *cobra.Command {
 		}
 	}
 	for _, cmd := range root.Commands() {
+		if slices.Contains([]string{"broker", "coordinator", "cluster"}, cmd.Name()) {
+			cmd.Args = onlyCommands
+		}
 		switch {
 		case cmd.GroupID == serverGroup:
 			cmd.PreRunE = prepareServers
@@ -56,12 +60,7 @@ func command() *cobra.Command {
 			cmd.RunE, cmd.DisableFlagsInUseLine = runGroup, true
 		}
 	}
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		if words := cmd.Flags().Args(); cmd.HasSubCommands() && len(words) > 0 { // the flags of the command that was meant
-			return unknownCommand(cmd, words[0])
-		}
-		return err
-	})
+	root.SetFlagErrorFunc(explainFlagError)
 	return root
 }
 
@@ -70,6 +69,14 @@ func command() *cobra.Command {
 func runGroup(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return cmd.Help()
+	}
+	return unknownCommand(cmd, args[0])
+}
+
+// onlyCommands is cobra.NoArgs with hints, for a command that runs and also has commands below it.
+func onlyCommands(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
 	}
 	return unknownCommand(cmd, args[0])
 }
@@ -85,13 +92,4 @@ func help(cmd *cobra.Command, args []string) error {
 	about.InitDefaultHelpFlag()
 	about.InitDefaultVersionFlag()
 	return about.Help()
-}
-
-func unknownCommand(cmd *cobra.Command, word string) error {
-	cmd.SuggestionsMinimumDistance = 2 // cobra's default for the first word
-	suggestion := ""
-	if names := cmd.SuggestionsFor(word); len(names) > 0 {
-		suggestion = "; did you mean " + strings.Join(names, " or ") + "?"
-	}
-	return fmt.Errorf("unknown command %q for %q%s", word, cmd.CommandPath(), suggestion)
 }
