@@ -6,14 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
+	"understudy/internal/platform/release"
 	"understudy/internal/tools/cli"
 	"understudy/internal/tools/cli/tools"
 	"understudy/internal/tools/fleet"
 )
 
 func main() {
+	release.Version = version()
 	root := command()
 	root.Annotations = map[string]string{cli.ProgramAnnotation: os.Args[0]}
 	if tool := tools.Find(os.Args[0]); tool != nil {
@@ -28,6 +31,9 @@ func main() {
 		var done exitStatus
 		if errors.As(err, &done) {
 			os.Exit(int(done))
+		}
+		if errors.Is(err, context.Canceled) { // only a signal cancels a command
+			err = errors.New(strings.ReplaceAll(err.Error(), context.Canceled.Error(), "interrupted"))
 		}
 		fmt.Fprint(os.Stderr, cli.Highlight(os.Stderr, "understudy: "), oneLine(err), "\n")
 		os.Exit(1)

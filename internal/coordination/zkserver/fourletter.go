@@ -13,6 +13,7 @@ import (
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/platform/metric"
+	"understudy/internal/platform/release"
 )
 
 // word is one four-letter word: what it answers, and whether it does so without a quorum.
@@ -231,6 +232,9 @@ func printDISK(r reporter, b *strings.Builder) {
 		b.WriteString("Votes: false\n")
 	case status.Recovering && !status.Damaged:
 		b.WriteString("Data: none\n")
+	}
+	if release.Version != release.Unknown { // here, because tools read the version in srvr as ZooKeeper's
+		fmt.Fprintf(b, "Release: %s\n", release.Version)
 	}
 }
 

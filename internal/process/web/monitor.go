@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"understudy/internal/platform/metric"
+	"understudy/internal/platform/release"
 )
 
 // Monitored is a server whose metrics and readiness can be read over HTTP.
@@ -34,7 +35,8 @@ func Monitoring(kafka, zookeeper Monitored) map[string]http.Handler {
 					_ = metric.WritePrometheus(w, s.server.Metrics(), s.quantiles) // the reader may be gone
 				}
 			}
-			_ = metric.WritePrometheus(w, metric.Process(), nil)
+			build := metric.Metric{Name: "understudy_build_info", Value: 1, Labels: []metric.Label{{Name: "version", Value: release.Version}}}
+			_ = metric.WritePrometheus(w, append(metric.Process(), build), nil)
 		}),
 		// This check never fails: a restart helps only if the process does not answer at all.
 		"GET /health/live": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

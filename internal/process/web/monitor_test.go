@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 
 	"understudy/internal/checks/must"
@@ -28,6 +29,15 @@ func TestServingIsNotReady(t *testing.T) {
 		if status, body := get(t, server.URL()+"health/"+path, "localhost"); status != want {
 			t.Errorf("%s: %d %s", path, status, body)
 		}
+	}
+}
+
+func TestMetricsHaveTheVersion(t *testing.T) {
+	server, err := Start(Config{Address: "localhost:0", Routes: Monitoring(nil, nil), Logger: slog.New(slog.DiscardHandler)})
+	must.NoError(t, err)
+	defer func() { _ = server.Stop(t.Context()) }()
+	if _, body := get(t, server.URL()+"metrics", "localhost"); !strings.Contains(body, `understudy_build_info{version="unknown"} 1`) {
+		t.Error(body)
 	}
 }
 

@@ -25,8 +25,9 @@ type MemberState struct {
 	// List is the content of /zookeeper/config, and Number the member's own N; nil if that is not known.
 	List    memberlist.List
 	Number  uint64
-	Version string
-	Refused bool // it serves, and has refused the session's requests
+	Version string // as srvr has it
+	Release string // of understudy; "": it does not say
+	Refused bool   // it serves, and has refused the session's requests
 
 	// TLSError is why the handshake has failed, if one side has refused the other. The member is then not Reached.
 	TLSError string
@@ -136,6 +137,8 @@ func (c *MemberState) askForSpace(ctx context.Context, client zkclient.Config) {
 		switch key, value, _ := strings.Cut(strings.TrimSpace(line), ": "); key {
 		case "Full":
 			c.Full = value == "true"
+		case "Release":
+			c.Release = value
 		case "Votes":
 			if value == "false" && c.Mode == "follower" { // it says so for probes
 				c.Mode = "observer"

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 
+	"understudy/internal/platform/release"
 	"understudy/internal/tools/admin"
 
 	"github.com/spf13/cobra"
@@ -25,7 +26,7 @@ func BrokerCommands() []*cobra.Command {
 				return err
 			}
 			s.warnHidden(state)
-			brokers := shownBrokers(state)
+			brokers := shownBrokers(state, state.ReadVersions(ctx, s.Client))
 			return s.showBrokers(brokers, brokers)
 		}),
 	}
@@ -57,11 +58,12 @@ type shownBroker struct {
 	Leads    int    `json:"leads"` // partitions
 	Replicas int    `json:"replicas"`
 	Bytes    int64  `json:"bytes"`
+	Version  string `json:"version"` // of understudy, or "unknown"
 	stores   bool   // its log directories are known
 }
 
 // shownBrokers returns the brokers of a cluster, sorted by id.
-func shownBrokers(s *admin.ClusterState) []*shownBroker {
+func shownBrokers(s *admin.ClusterState, versions map[int32]string) []*shownBroker {
 	brokers := map[int32]*shownBroker{}
 	for _, b := range s.Metadata.Brokers {
 		protocol := s.Settings[b.NodeID]["inter.broker.protocol.version"]
@@ -99,6 +101,9 @@ func shownBrokers(s *admin.ClusterState) []*shownBroker {
 			broker.stores = true
 		}
 	}
+	for id, broker := range brokers {
+		broker.Version = cmp.Or(versions[id], release.Unknown)
+	}
 	return slices.SortedFunc(maps.Values(brokers), func(a, b *shownBroker) int { return int(a.ID - b.ID) })
 }
 
@@ -128,9 +133,9 @@ func (s *session) showBrokers(brokers []*shownBroker, data any) error {
 		if b.stores {
 			size = bytesText(b.Bytes)
 		}
-		rows = append(rows, []string{strconv.Itoa(int(b.ID)), b.Address, b.State, strconv.Itoa(b.Leads), strconv.Itoa(b.Replicas), size, b.Protocol, b.Rack})
+		rows = append(rows, []string{strconv.Itoa(int(b.ID)), b.Address, b.State, strconv.Itoa(b.Leads), strconv.Itoa(b.Replicas), size, b.Protocol, b.Rack, b.Version})
 	}
-	return s.show(data, "BROKER ADDRESS STATE LEADS REPLICAS DATA PROTOCOL RACK", rows)
+	return s.show(data, "BROKER ADDRESS STATE LEADS REPLICAS DATA PROTOCOL RACK VERSION", rows)
 }
 
 type shownDirectory struct {
@@ -154,7 +159,7 @@ func showBroker(ctx context.Context, s *session, name string) error {
 		return err
 	}
 	s.warnHidden(state)
-	brokers := shownBrokers(state)
+	brokers := shownBrokers(state, state.ReadVersions(ctx, s.Client))
 	i := slices.IndexFunc(brokers, func(b *shownBroker) bool { return strconv.Itoa(int(b.ID)) == name })
 	if i < 0 && !state.Sight.Whole() {
 		return fmt.Errorf("no broker %s runs, or has replicas that this user sees", name)
@@ -163,7 +168,8 @@ func showBroker(ctx context.Context, s *session, name string) error {
 	}
 	broker := brokers[i]
 	directories, replicas := []shownDirectory{}, []shownReplica{}
-	s.say("Broker %d: %s, address: %s, protocol: %s, rack: %s", broker.ID, broker.State, cmp.Or(broker.Address, "-"), cmp.Or(broker.Protocol, "-"), cmp.Or(broker.Rack, "-"))
+	s.say("Broker %d: %s, address: %s, protocol: %s, rack: %s, version: %s",
+		broker.ID, broker.State, cmp.Or(broker.Address, "-"), cmp.Or(broker.Protocol, "-"), cmp.Or(broker.Rack, "-"), broker.Version)
 	bytes := map[string]int64{} // by partition
 	for _, d := range state.Directories {
 		if d.Broker != broker.ID {

@@ -31,19 +31,28 @@ func showCluster(ctx context.Context, s *session) error {
 	if err := s.checkActive(ctx); err != nil {
 		s.note("WARN: %v", err)
 	}
-	addresses := []string{}
+	addresses, versions := []string{}, map[string]string{}
+	var rows [][]string
 	for _, member := range state.Members {
 		addresses = append(addresses, member.Address)
+		versions[member.Address] = member.ShownVersion()
+		rows = append(rows, []string{member.Address, member.ShownVersion()})
 	}
 	texts, leader := shownMembers(state.Members)
 	s.say("Cluster %s, coordinators: %s\n", state.Metadata.Cluster, cmp.Or(strings.Join(texts, ", "), "unknown"))
-	brokers := shownBrokers(state)
-	return s.showBrokers(brokers, struct {
-		ID      string         `json:"id"`
-		Brokers []*shownBroker `json:"brokers"`
-		Members []string       `json:"coordinators"`
-		Leader  string         `json:"leadingCoordinator,omitempty"`
-	}{state.Metadata.Cluster, brokers, addresses, leader})
+	brokers := shownBrokers(state, state.ReadVersions(ctx, s.Client))
+	err = s.showBrokers(brokers, struct {
+		ID       string            `json:"id"`
+		Brokers  []*shownBroker    `json:"brokers"`
+		Members  []string          `json:"coordinators"`
+		Leader   string            `json:"leadingCoordinator,omitempty"`
+		Versions map[string]string `json:"coordinatorVersions"` // by address
+	}{state.Metadata.Cluster, brokers, addresses, leader, versions})
+	if !s.json && len(rows) > 0 {
+		s.say("")
+		table(s.out, []string{"COORDINATOR", "VERSION"}, rows)
+	}
+	return err
 }
 
 // shownMembers describes each member, and returns the address of the leader.

@@ -259,17 +259,29 @@ func TestShownBrokers(t *testing.T) {
 		}}},
 	}
 	want := []shownBroker{
-		{ID: 1, Address: "a:9092", Protocol: version, State: "running", Leads: 2, Replicas: 2},
-		{ID: 2, Address: "b:9092", State: "controller", Replicas: 1},
-		{ID: 3, State: "down", Replicas: 2},
+		{ID: 1, Address: "a:9092", Protocol: version, State: "running", Leads: 2, Replicas: 2, Version: "0.2.0"},
+		{ID: 2, Address: "b:9092", State: "controller", Replicas: 1, Version: "unknown"},
+		{ID: 3, State: "down", Replicas: 2, Version: "unknown"},
 	}
-	got := shownBrokers(state)
+	got := shownBrokers(state, map[int32]string{1: "0.2.0"})
 	if len(got) != len(want) {
 		t.Fatalf("got %d brokers", len(got))
 	}
 	for i := range want {
 		if *got[i] != want[i] {
 			t.Errorf("got %+v, want %+v", *got[i], want[i])
+		}
+	}
+}
+
+func TestShownVersionOfAMember(t *testing.T) {
+	for want, member := range map[string]admin.MemberState{
+		"0.2.0":           {Version: "3.9.5-understudy", Release: "0.2.0"},
+		"unknown":         {Version: "3.9.5-understudy"},
+		"ZooKeeper 3.8.4": {Version: "3.8.4-9316c2a7a97e1666d8f4593f34dd6fc36ecc436c"},
+	} {
+		if got := member.ShownVersion(); got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

@@ -34,8 +34,8 @@ WARN: this user may not see the settings of topic seen, the settings of the brok
 WARN: replicas can be missing here, because there may be topics that this user may not describe
 Cluster (id), coordinators: unknown
 
-BROKER  ADDRESS   STATE       LEADS  REPLICAS  DATA  PROTOCOL  RACK
-     1  (broker)  controller      1         1     -
+BROKER  ADDRESS   STATE       LEADS  REPLICAS  DATA  PROTOCOL  RACK  VERSION
+     1  (broker)  controller      1         1     -                  unknown
 $ doctor
 NOTE      The checks may be incomplete, because there may be topics that this user may not describe.
           → Use a user with the right Describe on the cluster and on all topics.

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/platform/release"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/interbroker"
@@ -16,7 +17,7 @@ import (
 
 // DescribeCluster (key 60), versions 0 and 1: the live brokers and the controller. v1 asks for a
 // type of endpoints; in ZooKeeper mode there are only those of brokers. cluster.Kafka4Tag,
-// cluster.TierTaskTag, plan.OrderTag and interbroker.WayBackTag are our own.
+// cluster.TierTaskTag, interbroker.VersionTag, plan.OrderTag and interbroker.WayBackTag are our own.
 
 func (h *clusterHandlers) describeClusterAPI() api {
 	return api{key: 60, max: 1, handle: h.handleDescribeCluster}
@@ -84,6 +85,9 @@ func (h *clusterHandlers) replyCluster(request *wire.Request, response *kmsg.Des
 	if _, asked := cluster.Tagged(&body.UnknownTags, cluster.Kafka4Tag); asked && h.may(request, access.Describe, access.Cluster) == nil {
 		report, _ := json.Marshal(h.kafka4.Report(h.logs.All())) // it has only numbers and strings
 		request.AddPrivate(&response.UnknownTags, cluster.Kafka4Tag, report)
+	}
+	if _, asked := cluster.Tagged(&body.UnknownTags, interbroker.VersionTag); asked && h.may(request, access.Describe, access.Cluster) == nil {
+		request.AddPrivate(&response.UnknownTags, interbroker.VersionTag, []byte(release.Version))
 	}
 	request.Reply(response)
 }
