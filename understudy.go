@@ -34,6 +34,7 @@ import (
 	"understudy/internal/process/faults"
 	"understudy/internal/streaming/broker"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/standby/plan"
 )
 
 // Config describes a cluster. Only Data is required. By default, the cluster has one broker and
@@ -270,7 +271,14 @@ func (c *Cluster) startBrokers(ctx context.Context, addresses []string) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return c.awaitMetadata(ctx)
+	if err := c.awaitMetadata(ctx); err != nil {
+		return err
+	}
+	for _, one := range c.brokers {
+		starting.Go(func() { one.AwaitUsable(ctx) })
+	}
+	starting.Wait()
+	return nil
 }
 
 // metadataWait limits how long Start waits for the brokers to learn of each other.
@@ -408,6 +416,7 @@ func (c *Cluster) StartBroker(ctx context.Context, id int) error {
 	c.brokers[id-1] = again
 	delete(c.killed, id)
 	c.watchBroker(again)
+	again.AwaitUsable(ctx)
 	return nil
 }
 
@@ -435,6 +444,19 @@ func addressesOf(one *broker.Broker) []string {
 		addrs = append(addrs, endpoint.Address())
 	}
 	return addrs
+}
+
+// Role returns "active" for a cluster that takes writes. The data directory of a standby has another role, such as
+// "following", and that of a source that a standby has replaced has "fenced".
+func (c *Cluster) Role() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, one := range c.brokers { // they learn of a new role at different times
+		if role := one.Role(); !c.killed[i+1] && role != plan.Active {
+			return string(role)
+		}
+	}
+	return string(plan.Active)
 }
 
 // ZooKeeper returns the client address of the ZooKeeper server.

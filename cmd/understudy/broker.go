@@ -73,7 +73,8 @@ func serveBroker(ctx context.Context, stop <-chan os.Signal, settings *config.Br
 	if err != nil {
 		return err
 	}
-	ready("kafka=%s id=%d cluster=%s data=%s", addresses(running.Endpoints()), running.ID(), running.ClusterID(), strings.Join(settings.LogDirs, ","))
+	role := announceRole(logger, running.Role(), false)
+	ready("kafka=%s id=%d cluster=%s data=%s%s", addresses(running.Endpoints()), running.ID(), running.ClusterID(), strings.Join(settings.LogDirs, ","), role)
 	go keepProgramCached(ctx)
 	logger.Info(brokerStarted(running.ID()))
 	defer cueBroker(cues, running.ID()).Stop()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"understudy"
 	"understudy/internal/process/config"
+	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/tools/cli"
 )
 
@@ -125,9 +127,26 @@ func runStart(ctx context.Context, options understudy.Config, log logging, page 
 	}
 	addrs := cluster.Kafka()
 	try := "kcat -b " + addrs[0] + " -P -t hello"
-	if follow != "" {
+	if role := announceRole(logger, plan.Role(cluster.Role()), follow != ""); role != "" {
+		shown += role
 		try = "understudy standby status -c " + addrs[0]
 	}
 	ready("kafka=%s zookeeper=%s data=%s%s  try: %s", strings.Join(addrs, ","), cluster.ZooKeeper(), options.Data, shown, try)
 	return serve(logger, stop, running)
+}
+
+// announceRole returns the field of the ready line for a cluster that takes no writes, or "". It also warns, unless the user
+// has just asked for a standby.
+func announceRole(logger *slog.Logger, role plan.Role, asked bool) string {
+	if role == plan.Active {
+		return ""
+	}
+	why := "the data are those of a standby, so clients cannot write"
+	if role == plan.Fenced {
+		why = "this cluster is fenced for a switch to its standby, so clients cannot use it"
+	}
+	if !asked {
+		config.Warn(logger, []config.Warning{{Key: "role", Value: string(role), Message: why + `; see "understudy standby status"`}})
+	}
+	return " role=" + string(role)
 }

@@ -25,6 +25,7 @@ func StartBroker(ctx context.Context, settings *config.Broker, logger *slog.Logg
 	if err := b.Start(ctx); err != nil {
 		return nil, err
 	}
+	b.AwaitUsable(ctx)
 	go func() {
 		select {
 		case b.err = <-b.Fatal():

@@ -1,0 +1,67 @@
+//go:build unix
+
+package main
+
+import (
+	"io"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"understudy"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/platform/port/porttest"
+)
+
+// startAgain starts the cluster in the shell's folder, and returns the fields of its ready line and all that it prints.
+func (sh *shell) startAgain(flags string) (fields map[string]string, printed string) {
+	sh.t.Helper()
+	sh.t.Cleanup(func() { _ = stopCluster(io.Discard, filepath.Join(sh.dir, defaultData)) })
+	printed = sh.run("understudy start --background --zookeeper localhost:0 --kafka localhost:0 " + flags + " 2>&1")
+	fields = map[string]string{}
+	for _, field := range regexp.MustCompile(`(\w+)=(\S+)`).FindAllStringSubmatch(printed, -1) {
+		fields[field[1]] = field[2]
+	}
+	return fields, printed
+}
+
+func TestDefaultAddressesAreLocalhost(t *testing.T) {
+	for path, flag := range map[[2]string]string{{"start", "kafka"}: "9092", {"start", "zookeeper"}: "2181", {"console", "listen"}: "9091"} {
+		if cmd, _, err := command().Find(path[:1]); err != nil || cmd.Flag(path[1]).DefValue != "localhost:"+flag {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+}
+
+func TestAStartServesLocalhostAndTellsItsVersion(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	sh := newShell(t, "")
+	fields, _ := sh.startAgain("")
+	for _, address := range []string{fields["kafka"], fields["zookeeper"], strings.Trim(strings.TrimPrefix(fields["page"], "http:"), "/")} {
+		porttest.OnlyLocal(t, address)
+	}
+	version := strings.TrimSpace(strings.TrimPrefix(sh.run("understudy version"), "understudy version "))
+	for format, want := range map[string]string{"text": " " + version + "\n", "json": `: "` + version + `"`} {
+		if got := sh.run("understudy cluster -o " + format + " -c " + fields["kafka"]); strings.Count(got, want) != 2 {
+			t.Errorf("want %q for the broker and the coordinator:\n%s", want, got)
+		}
+	}
+}
+
+func TestAStartSaysThatItsFolderIsAStandbys(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	sh, source := newShell(t, ""), startServers(t, understudy.Config{})
+	if _, printed := sh.startAgain("--page=false"); strings.Contains(printed, "role") {
+		t.Errorf("an active cluster: %s", printed)
+	}
+	for _, flags := range []string{"--follow " + source.Kafka()[0], ""} {
+		sh.run("understudy stop")
+		fields, printed := sh.startAgain("--page=false " + flags)
+		if fields["role"] != "following" || strings.Contains(printed, "kcat") || strings.Contains(printed, "clients cannot write") != (flags == "") {
+			t.Errorf("start %s: %s", flags, printed)
+		}
+	}
+}
