@@ -7,7 +7,7 @@ from pathlib import Path
 
 import ledger
 
-SHELL = ".ci/common .ci/skips"  # files of every job
+SHELL = ".ci/common .ci/skips .ci/as-user"  # files of every job
 
 
 def output(*command: str) -> str:

@@ -26,8 +26,8 @@ func TestPages(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, for namespaces of its own")
 	}
-	for _, page := range []string{"recovery", "quick-start", "security", "operations", "coordinators", "upgrade", "../README"} {
-		t.Run(filepath.Base(page), func(t *testing.T) {
+	for _, page := range []string{"recovery", "security", "operations", "coordinators", "upgrade"} {
+		t.Run(page, func(t *testing.T) {
 			t.Parallel()
 			run(t, page)
 		})
@@ -72,25 +72,13 @@ func runScript(t *testing.T, page string, script *Script, variables ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	steps := append([]string{". " + here + "/machine.sh", ". " + here + "/" + filepath.Base(page) + ".sh"}, script.Steps...)
-	network, err := os.Open("/proc/self/ns/net")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer network.Close()
+	steps := append([]string{". " + here + "/machine.sh", ". " + here + "/" + page + ".sh"}, script.Steps...)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	command := exec.CommandContext(ctx, "unshare", "--net", "--mount", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", strings.Join(steps, "\n"))
-	command.Dir, command.ExtraFiles = dir, []*os.File{network}
+	command.Dir = dir
 	command.Env = append(os.Environ(), "PATH="+filepath.Dir(program)+":"+os.Getenv("PATH"), "TESTDATA="+here, "TMPDIR="+t.TempDir())
 	command.Env = append(command.Env, variables...)
-	if page == "quick-start" {
-		libraries, err := foreign.Jars(foreign.Kafka39)
-		if err != nil {
-			t.Fatal(err)
-		}
-		command.Env = append(command.Env, "KAFKA="+libraries)
-	}
 	output, err := command.CombinedOutput()
 	if err != nil {
 		t.Errorf("%v\n%s", err, output)

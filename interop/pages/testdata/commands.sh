@@ -1,8 +1,4 @@
-# Functions with the names of commands. File 3 is the network outside, for downloads.
-outside() { nsenter --net=/proc/self/fd/3 "$@"; }
-pip() { outside pip "$@"; }
-npm() { outside npm "$@"; }
-go() { if [ "$1" = get ]; then outside go "$@"; else command go "$@"; fi; }
+# Functions with the names of commands.
 
 # A server in the foreground has a terminal of its own: the next command is typed when it is ready.
 understudy() {
