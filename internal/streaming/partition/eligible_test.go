@@ -52,6 +52,19 @@ func TestLeaderReviewsTheEligibleReplicas(t *testing.T) {
 	}
 }
 
+// The previous leader may have committed all 110 records, and this one has only learned of 100.
+func TestANewLeaderNamesAllThatItBeganWith(t *testing.T) {
+	r := loneLeader(t, 100)
+	r.MakeFollower(assign(2, 7, 12, 1, 2))
+	elected := assign(1, 8, 13, 1)
+	elected.Eligible = cluster.Eligible{Replicas: []cluster.BrokerID{2}, MinEnd: cluster.NoOffset}
+	r.MakeLeader(elected, 0, 110, needingTwo(second))
+	change := r.ReviewEligible(needingTwo(second))
+	if r.HighWatermark() != 100 || r.MinEnd() != 110 || change == nil || change.Eligible.MinEnd != 110 {
+		t.Errorf("with the high watermark %d, it names %d, and asks for %+v", r.HighWatermark(), r.MinEnd(), change)
+	}
+}
+
 func TestProducersWaitForSilentReplicasAsInKafka(t *testing.T) {
 	r := loneLeader(t, 0)
 	if r.AwaitsEligible(2, second) {
