@@ -19,7 +19,7 @@ var guaranteeChecks = map[string][]string{
 	"the ensemble is down":                   {"writes-pause", "TestStandingWithoutTheEnsemble"},
 	"all brokers restart":                    {"committed-lost", "no-convergence", "TestARestartNeedsOnlyClusterAction"},
 	"all lose power, and one does not boot":  {"TestRestarts", "TestEveryShortStory", "TestSurvivorsLeadWithoutTheLastInSyncReplica"},
-	"every replica with all records is lost": {"committed-lost", "TestRestarts", "TestEligibleReplicaLeads"},
+	"every replica with all records is lost": {"committed-lost", "TestRestarts", "TestEligibleReplicaLeads", "TestAReplicaThatLostPowerWaitsForOneThatOutlastedIt"},
 
 	"brokers fail on either side":         {"copy-differs", "lag-understated"},
 	"the source loses records or a topic": {"history-mixed", "copy-deleted", "deletion-missed", "TestStandbyKeepsWhatItsSourceLoses"},

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/binary"
+	"math"
 	"time"
 )
 
@@ -20,6 +21,10 @@ type Eligible struct {
 	// Silent is set if all of them have left only for their silence. Producers then wait for them, as in Kafka.
 	Silent bool
 }
+
+// Outlasted is the MinEnd of replicas that had gone silent before the rest of the ISR failed, so that no leader has named
+// the committed offset. No log reaches it. controller/outlasted.go says when they are elected.
+const Outlasted Offset = math.MaxInt64
 
 // Any reports whether there is such a replica.
 func (e Eligible) Any() bool { return len(e.Replicas) > 0 }

@@ -21,6 +21,9 @@ const (
 // place returns the state that a partition should have, and whether that has to be written. Apart from it, only a leader
 // (alter.go) and an inquiry choose an ISR. Kafka's rules are in Election.scala.
 func (m *model) place(p *partition, why intent) (next cluster.PartitionState, write bool) {
+	if ordered, due := m.withoutOutlasted(p); due && why <= unclean {
+		return ordered, true
+	}
 	next, write = m.choose(p, why)
 	if why != forced && why != moved { // these must leave the other members behind
 		write = write && m.keepISR(p, &next)

@@ -18,6 +18,7 @@ import (
 //	bounced    in the ISR, and only its session is newer    if its leader is   after those in sync
 //	in sync    in the ISR                                   yes                yes (elect.go)
 //	eligible   in the state's list (outside_isr.go)                            by an inquiry, if its log is whole
+//	outlasted  eligible, and went silent before the ISR                        by an inquiry (outlasted.go)
 //	behind     otherwise                                                       with the furthest log, or uncleanly
 //
 // No member leaves an ISR in which none can be elected, or before one that stays has vouched for it (shrink.go).
@@ -64,7 +65,8 @@ func (m *model) certainlyGone(p *partition, id cluster.BrokerID) bool {
 
 // needsAdjusting reports whether a partition needs another leader, or has ISR members that must leave.
 func (m *model) needsAdjusting(p *partition) bool {
-	return !p.known || !m.leaderOnline(p) || m.isBehind(p) || m.hasMemberToDrop(p) || m.hasBetterLinkedMember(p)
+	_, orderDue := m.withoutOutlasted(p)
+	return !p.known || orderDue || !m.leaderOnline(p) || m.isBehind(p) || m.hasMemberToDrop(p) || m.hasBetterLinkedMember(p)
 }
 
 func (m *model) hasMemberToDrop(p *partition) bool {

@@ -63,6 +63,7 @@ import (
 //
 //   - Only an unclean election takes place before a member has answered: a replica in the ISR, or one that has stayed
 //     eligible (outside_isr.go). A member whose process has kept running ends the wait for absent replicas.
+//     One that may have lost power before the others failed does not count while they are missing (outlasted.go).
 //   - The controller waits for missing replicas for Settings.ReplicaWait. Most restarts lose nothing, and
 //     the missing replica may never return. The wait begins again with each replica that returns. If all members are back,
 //     and two of them are whole, it waits for no other replica. A single one may have an older copy of its disk.
@@ -128,6 +129,7 @@ func (m *model) incomplete(p *partition, leader cluster.BrokerID, before *cluste
 // logEnd is where a replica's log ends, according to one incarnation of its broker.
 type logEnd struct {
 	broker    cluster.BrokerEpoch
+	process   cluster.BrokerEpoch // the first registration of that incarnation's process
 	epoch     cluster.LeaderEpoch // of the last record
 	offset    cluster.Offset
 	lost      bool // committed records are missing
@@ -400,7 +402,7 @@ func (q *inquiries) onLogEnds(event logEndsAnswered) {
 		end := logEnd{
 			broker: event.epoch, epoch: cluster.LeaderEpoch(answer.LeaderEpoch), offset: cluster.Offset(answer.Offset),
 			lost: lost, damagedTo: cluster.Offset(answer.Timestamp), tail: cluster.LogTailIn(&answer.UnknownTags),
-			start: cluster.LogStartIn(&answer.UnknownTags),
+			start: cluster.LogStartIn(&answer.UnknownTags), process: cmp.Or(q.brokers[event.id].FirstEpoch, event.epoch),
 		}
 		_, end.ownFolder = cluster.Tagged(&answer.UnknownTags, cluster.OwnFolderTag)
 		_, end.cleanStop = cluster.Tagged(&answer.UnknownTags, cluster.CleanStopTag)

@@ -23,7 +23,9 @@ import (
 // stillEligible returns the list for the next state of a partition. next has the present list, or the leader's version.
 func (m *model) stillEligible(p *partition, next *cluster.PartitionState) cluster.Eligible {
 	minISR := cmp.Or(p.topic.minISR, m.minISR())
-	if next.Leader >= 0 && (len(next.ISR) >= min(minISR, len(p.assignment.Replicas)) || !m.continuesISR(p, next)) {
+	// The leader of outlasted replicas has probably failed. If not, it ends their list itself.
+	commits := len(next.ISR) >= min(minISR, len(p.assignment.Replicas)) && next.Eligible.MinEnd != cluster.Outlasted
+	if next.Leader >= 0 && (commits || !m.continuesISR(p, next)) {
 		return cluster.Eligible{}
 	}
 	outside := func(id cluster.BrokerID) bool { // a move that adds a replica again has deleted its log before
@@ -65,6 +67,9 @@ func (m *model) kafkaDrops(p *partition, id cluster.BrokerID) bool {
 func (q *inquiry) members(state *cluster.PartitionState) []cluster.BrokerID {
 	list := state.Eligible
 	return slices.Concat(state.ISR, filter(list.Replicas, func(id cluster.BrokerID) bool {
+		if list.MinEnd == cluster.Outlasted {
+			return q.countsDespiteOrder(state, id)
+		}
 		return list.MinEnd != cluster.NoOffset && q.ends[id].offset >= list.MinEnd
 	}))
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 )
 
 // A registration does not show that a broker is alive. It may have lost power, and the end of its log. If the ISR shrank
@@ -43,12 +44,23 @@ func (m *model) keepISR(p *partition, next *cluster.PartitionState) (write bool)
 	if len(next.ISR) == len(p.state.ISR) || !slices.Contains(p.state.ISR, next.Leader) {
 		return true
 	}
-	vouched := slices.ContainsFunc(next.ISR, func(id cluster.BrokerID) bool { return m.vouches(p, id) })
+	vouched := slices.ContainsFunc(next.ISR, func(id cluster.BrokerID) bool { return m.vouches(p, id) && !m.mayHaveFailedFirst(p, next, id) })
 	if vouched && !m.beginsListEarly(p, next) {
 		return true
 	}
 	next.ISR = p.state.ISR
 	return next.Leader != p.state.Leader
+}
+
+// mayHaveFailedFirst reports whether a member that would stay may have gone silent before one that leaves the ISR sooner
+// than in Kafka. Kafka would then keep the other one. A new controller has no word of that if it was cut off itself.
+func (m *model) mayHaveFailedFirst(p *partition, next *cluster.PartitionState, id cluster.BrokerID) bool {
+	reported := slices.ContainsFunc(m.health.Suspect, func(link journal.Silence) bool { return link.Broker == id })
+	unknown := len(next.ISR) == 1 && !m.brokers[id].answered
+	leavesEarly := func(member cluster.BrokerID) bool {
+		return !slices.Contains(next.ISR, member) && m.leavesEarly(p, member)
+	}
+	return id != m.self && (reported || unknown) && slices.ContainsFunc(p.state.ISR, leavesEarly)
 }
 
 // beginsListEarly reports whether the next state has a new list of eligible replicas, with one that Kafka would keep in the ISR.

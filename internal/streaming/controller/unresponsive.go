@@ -2,6 +2,7 @@ package controller
 
 import (
 	"log/slog"
+	"slices"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
@@ -63,7 +64,8 @@ func (m *membership) onHealth(summary health.Summary) {
 		if (replicas == "") != (before.Full(b.Epoch) == "") {
 			m.log(slog.LevelInfo, "room on a broker's disk changed", "broker", id, "handsOver", replicas != "")
 		}
-		if replicas != "" || summary.Links.Count(id) > 0 { // also if it was before: another broker may have recovered
+		outlasted := slices.ContainsFunc(summary.Order, func(s health.Succession) bool { return s.Silent == id })
+		if replicas != "" || summary.Links.Count(id) > 0 || outlasted { // also if it was before: another broker may have recovered
 			hindered = append(hindered, id)
 		}
 		switch {
@@ -84,6 +86,9 @@ func (m *membership) onHealth(summary health.Summary) {
 				m.log(slog.LevelWarn, "moving leaders away from broken links", "brokers", hindered, "partitions", len(moving))
 			}
 			m.elections.settle(parts, "full disk or broken link", func() {
+				if len(summary.Order) > 0 { // a partition may have lost its leader
+					m.inquiries.ask()
+				}
 				m.reassignments.complete(parts, func() { m.startup(recovered) })
 			})
 		}

@@ -21,6 +21,7 @@ import (
 // request. It checks each write of a state znode.
 type world struct {
 	newVerdict journal.Verdict // for the next controller
+	newOrder   health.Order    // the same
 	t          testing.TB
 	nodes      map[string]*znode
 	zxid       int64
@@ -75,7 +76,7 @@ func (w *world) startCore(self cluster.BrokerID, event elected) {
 
 func (w *world) newCore(self cluster.BrokerID) *Core {
 	return NewCore(CoreConfig{
-		Self: self, Epoch: w.fence.Epoch, Listener: "PLAINTEXT", Health: health.Summary{Verdict: w.newVerdict},
+		Self: self, Epoch: w.fence.Epoch, Listener: "PLAINTEXT", Health: health.Summary{Verdict: w.newVerdict, Order: w.newOrder},
 		Settings: Settings{LeaderImbalancePercent: 10, DeleteTopics: true, SessionTimeout: w.session},
 		TopicID: func(string) cluster.TopicID {
 			if !w.known.IsZero() {

@@ -8,6 +8,7 @@
 //	detector    an answer is overdue; the limit follows the delays of the link              detector.go
 //	report      the witness stores that in an ephemeral znode                               reports.go
 //	view        every broker reads all reports, and applies Judge                           view.go
+//	order       each broker remembers who has outlasted a broker without a verdict         order.go
 //	standing    the broker learns whether it may have been replaced itself                  standing.go
 //
 // The reports go through the ensemble for three reasons. A witness that is cut off cannot report. A broker that only its

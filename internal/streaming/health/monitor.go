@@ -45,6 +45,8 @@ type Monitor struct {
 	told      Summary                     // to the controller
 	namedAt   time.Time                   // since when the verdict has named this broker; zero: it does not
 	silentFor map[cluster.BrokerEpoch]int // ticks for which the verdict has named each broker
+
+	successions []watchedSuccession
 }
 
 // Local is what a broker knows of its place in the cluster.
@@ -116,6 +118,7 @@ func (m *Monitor) Step(now time.Time, view *View, local Local, tick *Tick) Decis
 		m.weigh(now)
 		m.report(now, &tick.Disk)
 		m.settleLinks()
+		m.watchOrder()
 		m.freeClients()
 	}
 	m.conclude()
@@ -227,7 +230,7 @@ func (m *Monitor) turn() int {
 // tellController holds news back while another broker should take the controller's role. A controller that is deposed just
 // after it has moved leaders cannot write that to the journal, and nothing then proves that no record was lost.
 func (m *Monitor) tellController(now time.Time) {
-	next := Summary{Verdict: m.ownVerdict(), Suspect: m.suspectLinks()}
+	next := Summary{Verdict: m.ownVerdict(), Suspect: m.suspectLinks(), Order: m.order()}
 	if m.brokenFor > longest+settled || m.view.bestController(m.self) {
 		next.Links = m.links
 	}
@@ -237,7 +240,8 @@ func (m *Monitor) tellController(now time.Time) {
 		m.namedAt = now
 	}
 	same := func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Replicas == b.Replicas }
-	known := slices.EqualFunc(m.told.Verdict, next.Verdict, same) && m.told.Links.equal(next.Links) && m.told.Suspect.equal(next.Suspect)
+	known := slices.EqualFunc(m.told.Verdict, next.Verdict, same) && m.told.Links.equal(next.Links) && m.told.Suspect.equal(next.Suspect) &&
+		slices.Equal(m.told.Order, next.Order)
 	if !known && !now.Before(m.namedAt.Add(m.timeout)) {
 		m.told, m.out.Summary = next, new(next)
 	}

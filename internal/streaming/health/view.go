@@ -26,6 +26,7 @@ type Summary struct {
 	// Suspect also has the links that have just broken or returned, beyond which a follower may lack records. They move no
 	// leader, but are a reason to leave one where it is.
 	Suspect Links
+	Order   Order
 }
 
 // Judge makes a view of the registrations and the reports.
