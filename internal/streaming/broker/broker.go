@@ -553,6 +553,7 @@ func (b *Broker) controllerConfig() controller.Config {
 			DeleteTopics:            b.config.DeleteTopics,
 			MinISR:                  func() int { return int(b.dynamic.TopicDefaults().MinInsyncReplicas) },
 			Chunk:                   b.config.electionChunk,
+			StopDrainMax:            b.config.stopDrainMax,
 			ReplicaWait:             b.config.ElectionReplicaWait,
 			WaitForAll:              b.config.ElectionWaitsForAll,
 			SocketTimeout:           b.config.ControllerSocketTimeout,

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"time"
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/config"
@@ -36,8 +37,9 @@ type Config struct {
 	Authenticator wire.Authenticator // nil: all clients are anonymous
 	Authorizer    access.Authorizer  // nil: all clients may do everything
 
-	electionChunk int  // controller.Settings.Chunk, which the simulator sets
-	noFastExpiry  bool // tests set it: as with Apache's ensemble
+	electionChunk int           // controller.Settings.Chunk, which the simulator sets
+	stopDrainMax  time.Duration // controller.Settings.StopDrainMax, the same
+	noFastExpiry  bool          // tests set it: as with Apache's ensemble
 }
 
 // sessionFiles returns the possible session files, the preferred one first.

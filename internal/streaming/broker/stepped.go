@@ -27,6 +27,7 @@ type SteppedConfig struct {
 	Replication   replication.Config // Self, Epoch, Metadata and Peers are filled in
 	Archive       archive.Archive    // of tiered storage, if that is on
 	Chunk         int                // of controller.Settings
+	StopDrainMax  time.Duration      // the same
 	ReadTime      time.Duration      // of each read with which a coordinator loads a partition
 	NewProducerID func() int64
 	OnBound       func() // called when a server would open its ports
@@ -48,7 +49,8 @@ type Stepped struct {
 
 // NewStepped returns a broker with open logs that has not done anything yet.
 func NewStepped(cfg SteppedConfig) *Stepped {
-	b := newBroker(Config{Broker: cfg.Broker, Archive: cfg.Archive, Logger: cfg.Logger, electionChunk: cfg.Chunk}, func(*Broker) Surroundings { return cfg.Surroundings })
+	settings := Config{Broker: cfg.Broker, Archive: cfg.Archive, Logger: cfg.Logger, electionChunk: cfg.Chunk, stopDrainMax: cfg.StopDrainMax}
+	b := newBroker(settings, func(*Broker) Surroundings { return cfg.Surroundings })
 	b.logs = cfg.Replication.Logs
 	cfg.Replication.Self, cfg.Replication.Epoch, cfg.Replication.Metadata, cfg.Replication.Peers = b.id, b.Epoch, b.metadata, cfg.Network
 	s := &Stepped{broker: b, config: cfg, Metadata: b.metadata, Replicas: replication.NewStepped(cfg.Replication, cfg.NewRunner())}

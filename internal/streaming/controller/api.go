@@ -32,6 +32,7 @@ type Settings struct {
 	// result after each chunk. So after the loss of a broker with ten thousand partitions, the first
 	// clients wait for one chunk and not for all writes.
 	Chunk          int
+	StopDrainMax   time.Duration // how long a controlled shutdown waits for followers; 0 means 20 s
 	SocketTimeout  time.Duration // controller.socket.timeout.ms, for each attempt to connect
 	RequestTimeout time.Duration // request.timeout.ms, for each request to a broker
 	SessionTimeout time.Duration // zookeeper.session.timeout.ms: how long an unclean election waits for a failed broker

@@ -24,6 +24,7 @@ type membership struct {
 	deletions     *deletions
 
 	sessionTimeout time.Duration // Settings.SessionTimeout
+	stopDrainMax   time.Duration // Settings.StopDrainMax
 }
 
 // readAll lists the registered brokers, and reacts to changes. Reading them also renews the
@@ -212,7 +213,7 @@ func (m *membership) onControlledShutdown(request *kmsg.ControlledShutdownReques
 	led := func() []*partition {
 		return filterPartitions(m.partitionsOn(id), func(p *partition) bool { return p.state.Leader == id })
 	}
-	m.afterDrain(led, usual, &Drain{limit: stoppingDrainMax, replies: true, then: func() {
+	m.afterDrain(led, usual, &Drain{limit: m.stopDrainMax, replies: true, then: func() {
 		if m.brokers[id] != b {
 			response.ErrorCode = kerr.StaleBrokerEpoch.Code
 			m.reply(response)

@@ -57,6 +57,9 @@ func NewCore(config CoreConfig) *Core {
 	if settings.ReplicaWait <= 0 {
 		settings.ReplicaWait = defaultReplicaWait
 	}
+	if settings.StopDrainMax <= 0 {
+		settings.StopDrainMax = defaultStopDrainMax
+	}
 	if settings.MinISR == nil {
 		settings.MinISR = func() int { return 1 }
 	}
@@ -84,7 +87,7 @@ func NewCore(config CoreConfig) *Core {
 	}
 	c.membership = &membership{
 		shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments,
-		inquiries: c.inquiries, deletions: c.deletions, sessionTimeout: settings.SessionTimeout,
+		inquiries: c.inquiries, deletions: c.deletions, sessionTimeout: settings.SessionTimeout, stopDrainMax: settings.StopDrainMax,
 	}
 	c.isrChanges = &isrChanges{shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments}
 	c.producerIDs = &producerIDs{shared: s}

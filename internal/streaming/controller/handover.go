@@ -16,8 +16,8 @@ import (
 const (
 	// drainMax is a guard: a follower that does not catch up leaves the ISR sooner.
 	drainMax = time.Minute
-	// stoppingDrainMax leaves a process time for the rest of its stop.
-	stoppingDrainMax = 20 * time.Second
+	// defaultStopDrainMax leaves a process time for the rest of its stop.
+	defaultStopDrainMax = 20 * time.Second
 	// drainAnswerMax must not let the lease of another leader end.
 	drainAnswerMax = cluster.DrainLease * 2 / 3
 )
