@@ -17,6 +17,12 @@ var sequenceBugs = []mutant.Bug{
 		Because: "it may have lost its last second with its power",
 	},
 	{
+		Name:    "the order of failures is ignored",
+		Edits:   when(inHealth+"order.go", "w.lasted >= settled", "false"),
+		Proves:  []string{"committed-lost"},
+		Because: "a replica that has lost power leads while the one that outlasted it is missing",
+	},
+	{
 		Name: "acks=1 ignores eligible replicas",
 		Edits: slices.Concat(
 			when(inPartition+"eligible.go", "r.role == Leader && r.eligible.Any()", "false"),

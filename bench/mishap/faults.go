@@ -15,15 +15,26 @@ var kinds = map[rig.Action]guarantees.Kind{
 	rig.Freeze: guarantees.Freeze, rig.Hang: guarantees.Hang, rig.Cut: guarantees.Isolation, rig.Separate: guarantees.Isolation,
 }
 
-func (s *schedule) promise(partition int, faults []guarantees.Fault) guarantees.Promises {
+func (s *schedule) promise(replicas []rig.Server, faults []guarantees.Fault) guarantees.Promises {
 	p := guarantees.Partition{
 		Brokers: s.brokers, MinInsync: s.minInsync, Flushed: s.flushed, Unclean: s.unclean,
 		Session: session + sessionTick, ReplicaWait: absentWait, CatchUp: startUp,
 	}
-	for _, replica := range s.assignment(partition) {
+	for _, replica := range replicas {
 		p.Replicas = append(p.Replicas, replica.ID)
 	}
 	return guarantees.Promise(p, faults)
+}
+
+// placements returns all sets of brokers that can be the replicas of a partition. Internal topics can have any of them.
+func (s *schedule) placements() (all [][]rig.Server) {
+	for set := range 1 << s.brokers {
+		left := func(b rig.Server) bool { return set>>(b.ID-1)&1 == 0 }
+		if replicas := slices.DeleteFunc(numbered(rig.Broker, s.brokers), left); len(replicas) == s.replicas {
+			all = append(all, replicas)
+		}
+	}
+	return all
 }
 
 // faultsOf counts the time from the episode's beginning. The steps before it have their planned times.

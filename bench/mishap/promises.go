@@ -40,8 +40,8 @@ func (s *schedule) pauseLimit(e episode, partition int) time.Duration {
 	var replacements time.Duration
 	var last guarantees.Pause // that is more than a replacement
 	first := guarantees.Forever
-	for _, p := range s.promise(partition, faults).Pauses {
-		if p.To <= 0 || p.Cause == guarantees.Handover {
+	for _, p := range s.promise(s.assignment(partition), faults).Pauses {
+		if p.To <= 0 {
 			continue
 		}
 		first = min(first, max(p.From, 0))
@@ -73,8 +73,8 @@ func (s *schedule) hasPromisedTimes() bool {
 // keepsCommitted reports whether each committed record must survive.
 func (s *schedule) keepsCommitted() bool {
 	faults := s.faultsOf(episode{before: s.steps})
-	for partition := range s.brokers {
-		if len(s.promise(partition, faults).AcksAll) > 0 {
+	for _, replicas := range s.placements() {
+		if len(s.promise(replicas, faults).AcksAll) > 0 {
 			return false
 		}
 	}

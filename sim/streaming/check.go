@@ -488,7 +488,7 @@ func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 	if m.led == b.incarnation && d.HighWatermark < m.hw {
 		c.w.Fail("hw-goes-back", "leader %d of %v, epoch %d: from %d to %d", b.id, p, d.LeaderEpoch, m.hw, d.HighWatermark)
 	}
-	least := min(c.w.config.minISR, len(d.Replicas))
+	least := min(c.w.config.minISROf(p.tp.Topic), len(d.Replicas))
 	leadsTooFew := m.led == b.incarnation && len(d.ISR) < least && !p.deleting
 	if leadsTooFew && d.HighWatermark > m.hw {
 		c.w.Fail("below-min-isr", "leader %d of %v, epoch %d: the high watermark goes from %d to %d with the ISR %v; %d must be in it",

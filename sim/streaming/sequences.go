@@ -22,13 +22,20 @@ var Sequences = engine.World{
 // SequenceCount returns how many seeds in a row play all sequences. Later seeds repeat them with other delays of messages.
 func SequenceCount() int { return len(sequences()) }
 
-// sequence is what happens to a cluster. Each topic has a partition on brokers 1, 2, 3, and one on 2, 1, 3. The first
-// controller is broker 1 of three, or broker 4 of four.
+// sequence is what happens to a cluster. Each topic has a partition on brokers 1, 2, 3, and one on 2, 1, 3.
 type sequence struct {
 	brokers   int
 	saturated bool // all followers lag, all the time
 	faults    []guarantees.Fault
 	events    []event
+}
+
+// controller returns the first one.
+func (s sequence) controller() int {
+	if s.brokers == 4 {
+		return 4
+	}
+	return 1
 }
 
 // event begins or ends a fault. Then time passes.

@@ -17,7 +17,7 @@ import (
 
 // load is the producers of one partition in a sequence, and their accounts. They reach every broker that takes itself for
 // the leader, also an isolated one, and without a delay. One has acks=all and idempotence, and repeats its record until
-// it is acknowledged. In hastyTopic, another has acks=1, and neither waits nor repeats.
+// it is acknowledged. Except in topic, another has acks=1, and neither waits nor repeats.
 type load struct {
 	p    *player
 	part *partitionTruth
@@ -43,6 +43,7 @@ type attempt struct {
 }
 
 func newLoad(p *player, part *partitionTruth) *load {
+	part.data = false // its values have no serials
 	return &load{p: p, part: part, pending: -1, inFlight: map[attempt]bool{}}
 }
 
@@ -59,11 +60,13 @@ func (l *load) send() {
 	}
 	l.sendPending()
 	for _, b := range l.leaders() {
-		if l.part.tp.Topic == hastyTopic {
+		if l.hasty() {
 			l.append(b, l.newRecord(replication.AcksLeader), record.DefaultOptions(), func(error) {})
 		}
 	}
 }
+
+func (l *load) hasty() bool { return l.part.tp.Topic != topic }
 
 func (l *load) leaders() (leaders []*broker) {
 	for _, b := range l.p.brokers {
@@ -129,10 +132,15 @@ func (l *load) promises() guarantees.Promises {
 	for b := 1; b <= 3 && l.p.sequence.saturated; b++ {
 		faults = append(faults, guarantees.Fault{Kind: guarantees.Lag, Broker: b, Span: guarantees.Span{To: guarantees.Forever}})
 	}
-	return guarantees.Promise(guarantees.Partition{
-		Brokers: len(l.p.brokers), Replicas: []int{1, 2, 3}, MinInsync: l.p.config.minISR, Acks1: l.part.tp.Topic == hastyTopic,
-		Session: scriptedSession, ReplicaWait: scriptedReplicaWait, CatchUp: returnBound,
-	}, faults)
+	partition := guarantees.Partition{
+		Brokers: len(l.p.brokers), Controller: l.p.sequence.controller(), MinInsync: l.p.config.minISROf(l.part.tp.Topic), Acks1: l.hasty(),
+		Session: scriptedSession, ReplicaWait: scriptedReplicaWait, CatchUp: scriptedCatchUp, LagTime: scriptedLagTime,
+		LagMax: 2 * crawlDelay, // a record can just miss one response, and then takes the next
+	}
+	for _, id := range l.part.replicas {
+		partition.Replicas = append(partition.Replicas, int(id))
+	}
+	return guarantees.Promise(partition, faults)
 }
 
 // patience is the time for one write with acks=all.
@@ -162,15 +170,37 @@ func (l *load) due() bool {
 
 func (l *load) judgeWrites() {
 	pauses := l.promises().Pauses
-	for _, at := range l.probes {
+	for i, at := range l.probes {
 		waited := guarantees.Span{From: at, To: at + l.patience()}
-		if waited.To > l.p.Now() || slices.ContainsFunc(pauses, func(pause guarantees.Pause) bool { return pause.Overlaps(waited) }) {
+		if waited.To > l.p.Now() {
+			break
+		}
+		excused := slices.ContainsFunc(pauses, func(pause guarantees.Pause) bool { return pause.Overlaps(waited) })
+		if i+1 < len(l.probes) {
+			l.measure(guarantees.Span{From: at, To: l.probes[i+1]}, excused, slices.ContainsFunc(l.commits, waited.Has))
+		}
+		if excused {
 			continue
 		}
 		l.p.Counts["promised writes"]++
 		if !slices.ContainsFunc(l.commits, waited.Has) {
 			l.p.Fail("writes-pause", "%v: %v takes no write at %v; it may pause in %v", l.p.sequence, l.part, at, pauses)
 		}
+	}
+}
+
+// measure adds the time of a probe to the counts that show how strict the promises are.
+func (l *load) measure(probe guarantees.Span, excused, written bool) {
+	if !slices.ContainsFunc(l.p.history, func(f guarantees.Fault) bool { return f.Has(probe.From) }) {
+		return
+	}
+	ms := int((probe.To - probe.From).Milliseconds())
+	l.p.Counts["ms under faults"] += ms
+	if excused {
+		l.p.Counts["ms that may pause"] += ms
+	}
+	if !written {
+		l.p.Counts["ms paused"] += ms
 	}
 }
 
@@ -214,7 +244,6 @@ func (l *load) judgeRecords() {
 }
 
 func (l *load) valuesOn(b *broker) (values []int) {
-	l.part.data = false // its values have no serials
 	l.p.check.refresh(l.part, b, l.part.logOf(b))
 	for _, e := range l.part.mirror(b.id).entries {
 		value, err := strconv.Atoi(e.value)

@@ -3,6 +3,7 @@ package streaming
 import (
 	"context"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,19 +15,32 @@ import (
 	"understudy/sim/engine"
 )
 
-// Brokers have their default settings, except for three long times. Those are shorter, in the same order.
+// Brokers have their default settings, except for four long times. Those are shorter, in the same order.
 const (
 	scriptedReplicaWait = time.Second
 	scriptedSession     = 6 * time.Second
+	scriptedDrain       = 7 * time.Second // of a controlled shutdown
 	scriptedLagTime     = 8 * time.Second
 )
 
 const (
 	aMoment = 20 * time.Millisecond
 	aWhile  = 1500 * time.Millisecond
+	// scriptedCatchUp is the time in which a broker that is back connects, and copies what it lacks.
+	scriptedCatchUp = 3 * time.Second
 	// stopMax is the time that a process has for its stop.
-	stopMax = 30 * time.Second
+	stopMax = scriptedDrain + 10*time.Second
 )
+
+// defaultsTopic has Kafka's default min.insync.replicas, and the producers of hastyTopic.
+const defaultsTopic = "d"
+
+func (c *config) minISROf(topic string) int {
+	if c.scripted && topic == defaultsTopic {
+		return 1
+	}
+	return c.minISR
+}
 
 // player plays one sequence.
 type player struct {
@@ -38,8 +52,9 @@ type player struct {
 }
 
 func play(r *engine.Run, s sequence) {
+	destroys := func(f guarantees.Fault) bool { return f.Kind == guarantees.PowerLoss || f.Kind == guarantees.DiskLoss }
 	p := &player{sequence: s, world: newCluster(r, "sim", config{
-		scripted: true, losesRecords: true,
+		scripted: true, losesRecords: slices.ContainsFunc(s.faults, destroys),
 		brokers: s.brokers, factor: 3, minISR: 2, dirs: 1, presence: true, segmentBytes: 1 << 20, flushBytes: 1 << 20,
 		silenceTimeout: 300 * time.Millisecond, sessionTimeout: scriptedSession, lagTime: scriptedLagTime,
 	}, nil)}
@@ -72,11 +87,12 @@ func (p *player) setUp() {
 		p.await(time.Second, b.listening)
 	}
 	p.Advance(p.Now()+100*time.Millisecond, nil)
-	for i, name := range []string{topic, hastyTopic} {
+	for i, name := range []string{topic, hastyTopic, defaultsTopic} {
 		created := registry.NewTopic{Name: name, Assignment: registry.TopicAssignment{
 			ID:         cluster.TopicID{1, 2, 3, byte(i)},
 			Partitions: map[int32]registry.Assignment{0: {Replicas: []cluster.BrokerID{1, 2, 3}}, 1: {Replicas: []cluster.BrokerID{2, 1, 3}}},
 		}}
+		created.Config = map[string]string{"min.insync.replicas": strconv.Itoa(p.config.minISROf(name))}
 		if err := p.ensemble.as(p.admin).CreateTopics(context.Background(), []registry.NewTopic{created})[0]; err != nil {
 			panic(err)
 		}

@@ -93,7 +93,7 @@ func (b *broker) replicationConfig() replication.Config {
 
 func (w *world) topicConfig(topic string) commitlog.LogConfig {
 	config := commitlog.DefaultLogConfig()
-	config.MinInsyncReplicas = int32(w.config.minISR)
+	config.MinInsyncReplicas = int32(w.config.minISROf(topic))
 	config.SegmentBytes = w.config.segmentBytes
 	if topic == group.Topic && w.config.consumers > 0 { // their writes fill whole batches, which must fit
 		config.SegmentBytes = max(config.SegmentBytes, messageMaxBytes)
@@ -165,5 +165,5 @@ func useDefaults(config *streaming.SteppedConfig) {
 	config.LeaderImbalanceCheckInterval, config.OffsetsRetentionCheckInterval = usual.LeaderImbalanceCheckInterval, usual.OffsetsRetentionCheckInterval
 	config.FetchMaxBytes, config.MaxFetchSessions, config.ElectionReplicaWait = usual.FetchMaxBytes, usual.MaxFetchSessions, scriptedReplicaWait
 	config.Replication.Settings, config.Replication.PauseLimit = replication.Settings(usual.Replication), background.PauseLimit
-	config.Replication.ReplicaLagTimeMax = scriptedLagTime
+	config.Replication.ReplicaLagTimeMax, config.StopDrainMax = scriptedLagTime, scriptedDrain
 }

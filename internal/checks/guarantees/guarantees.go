@@ -19,6 +19,7 @@ const (
 	LateBroker       = 3 * time.Second // on top, for a broker that may have answered late before
 	LastMoments      = 50 * time.Millisecond
 	LastSecond       = time.Second
+	Outlasting       = 1500 * time.Millisecond // failures that are so far apart have a known order
 
 	// Forever is the end of what does not end.
 	Forever = time.Duration(math.MaxInt64 / 4)
@@ -26,16 +27,19 @@ const (
 
 // Partition is a partition, and the cluster around it. Brokers are numbered from 1.
 type Partition struct {
-	Brokers   int
-	Replicas  []int
-	MinInsync int
-	Flushed   bool // flush.messages=1
-	Unclean   bool // unclean.leader.election.enable
-	Acks1     bool // it also has producers with acks=1
+	Brokers    int
+	Controller int   // before the first fault; 0: unknown
+	Replicas   []int // the first one leads before the first fault
+	MinInsync  int
+	Flushed    bool // flush.messages=1
+	Unclean    bool // unclean.leader.election.enable
+	Acks1      bool // it also has producers with acks=1
 
 	Session     time.Duration // until that of a silent broker has ended
 	ReplicaWait time.Duration // understudy.election.replica.wait.ms
 	CatchUp     time.Duration // until a broker that is back has connected, and copied what it lacks
+	LagTime     time.Duration // replica.lag.time.max.ms
+	LagMax      time.Duration // how far behind a follower is at most under the fault Lag
 }
 
 // Kind is what goes wrong.
@@ -95,14 +99,15 @@ type Promises struct {
 
 // Promise returns what the page promises for a partition that was healthy before the first fault.
 func Promise(p Partition, faults []Fault) Promises {
-	h := history{p, slices.SortedStableFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.From, b.From) })}
-	committed := h.committedLosses()
-	return Promises{Pauses: h.pauses(), AcksAll: committed, Acks1: slices.Concat(committed, h.uncopiedLosses())}
+	h := history{Partition: p, faults: slices.SortedStableFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.From, b.From) })}
+	h.findPauses()
+	return Promises{Pauses: h.pauses, AcksAll: h.lostCopies(p.MinInsync), Acks1: slices.Concat(h.lostCopies(1), h.uncopiedLosses())}
 }
 
 type history struct {
 	Partition
 	faults []Fault // by their beginnings
+	pauses []Pause // the same
 }
 
 func (h *history) any(match func(Fault) bool) bool { return slices.ContainsFunc(h.faults, match) }

@@ -11,6 +11,7 @@ type Loss struct {
 	Span
 	Leader  int           // that has sent them; 0: any
 	Longest time.Duration // only those of so long a part of the span, whichever that is; 0: all
+	Because Sentence
 }
 
 // Losses can overlap.
@@ -37,52 +38,100 @@ func (l Losses) Excess(lost []Record) []Record {
 	return lost
 }
 
-// committedLosses is the first two rows of "Records", and "A power failure".
-func (h *history) committedLosses() (losses Losses) {
+// lostCopies returns the times whose records may have no copy left, if an acknowledgement needs so many of them. Kafka
+// keeps a record of which one copy survives in the ISR, so a count of the failed brokers excuses nothing.
+func (h *history) lostCopies(needed int) (losses Losses) {
 	if h.Unclean {
-		return Losses{{Span: Span{-Forever, Forever}}}
+		return Losses{{Span: Span{-Forever, Forever}, Because: uncleanElection}}
 	}
-	emptied, hurt := h.struckBy(Forever, DiskLoss), h.struckBy(Forever, DiskLoss, PowerLoss)
+	changes := []time.Duration{-Forever, Forever}
 	for _, f := range h.faults {
-		switch {
-		case !h.isReplica(f.Broker):
-		case f.Kind == PowerLoss && !h.Flushed && len(hurt) >= h.MinInsync:
-			losses = append(losses, Loss{Span: Span{f.From - LastSecond, f.From + LastMoments}})
-		case f.Kind == PowerLoss && !h.Flushed:
-			losses = append(losses, h.onlyOnMissingReplicas(f)...)
-		case f.Kind == DiskLoss && len(emptied) >= h.MinInsync: // what the others have
-			since := -Forever
-			for _, b := range h.Replicas {
-				if !slices.Contains(emptied, b) {
-					since = max(since, h.behindSince(b, f.From))
-				}
-			}
-			losses = append(losses, Loss{Span: Span{since - LastMoments, f.From + LastMoments}})
+		changes = append(changes, f.From-LastSecond, f.From, f.To, h.recoveredAt(f))
+	}
+	slices.Sort(changes)
+	changes = slices.Compact(changes)
+	for i, at := range changes[:len(changes)-1] {
+		if because := h.whyLost(at, needed); because != "" {
+			losses = append(losses, Loss{Span: Span{at, changes[i+1]}, Because: because})
 		}
 	}
 	return losses
 }
 
-// onlyOnMissingReplicas returns what a partition continues without after a single loss of power. All other replicas must
-// have failed before that broker was replaced, and those with the records stay away for the whole wait.
-func (h *history) onlyOnMissingReplicas(power Fault) Losses {
-	unreplaced := Span{power.From - LastSecond, h.replacedAt(power)}
-	lost, missing := Span{unreplaced.From, power.From + LastMoments}, false
-	for _, b := range h.otherReplicas(power.Broker) {
-		away := those(h.faults, func(f Fault) bool { return f.Broker == b && f.Kind.disables() && f.Overlaps(unreplaced) })
+// whyLost returns the sentence by which the records of a moment may be lost, or "".
+func (h *history) whyLost(at time.Duration, needed int) Sentence {
+	certain := those(h.Replicas, func(b int) bool { return h.inSync(b, at) })
+	possible := those(h.Replicas, func(b int) bool { return h.mayStore(b, at) })
+	mayBeAll := func(copies []int) bool {
+		return len(common(certain, copies)) == len(certain) && len(common(possible, copies)) >= min(needed, len(h.Replicas))
+	}
+	for _, last := range those(h.faults, func(f Fault) bool { return h.isReplica(f.Broker) && h.destroys(f, at) }) {
+		destroyed := those(h.Replicas, func(b int) bool {
+			return h.any(func(f Fault) bool { return f.Broker == b && h.destroys(f, at) && h.unrecovered(f, last.From) })
+		})
 		switch {
-		case len(away) == 0:
-			return nil
-		case away[len(away)-1].To >= power.To+h.ReplicaWait:
-			missing = true
-		default:
-			lost.From = max(lost.From, h.behindSince(b, away[0].From))
+		case mayBeAll(destroyed) && last.Kind == PowerLoss:
+			return allLosePower
+		case mayBeAll(destroyed):
+			return allCopiesLost
+		}
+		for _, power := range those(h.faults, func(f Fault) bool { return f.Kind == PowerLoss && h.destroys(f, at) }) {
+			passedOver := those(h.Replicas, func(b int) bool { return h.continuesWithout(b, power) })
+			if slices.Contains(possible, power.Broker) && mayBeAll(slices.Concat(destroyed, passedOver)) {
+				return orderUnknown
+			}
 		}
 	}
-	if !missing || lost.From >= lost.To {
-		return nil
+	return ""
+}
+
+// destroys reports whether a fault takes the records of a moment from its broker.
+func (h *history) destroys(f Fault, at time.Duration) bool {
+	unflushed := f.Kind == PowerLoss && !h.Flushed && f.From-LastSecond <= at
+	return at < f.From && (unflushed || f.Kind == DiskLoss)
+}
+
+// inSync reports whether a replica is certainly in the ISR at a moment. One that only lags stays there.
+func (h *history) inSync(replica int, at time.Duration) bool {
+	return !h.any(func(f Fault) bool { return f.concerns(replica) && f.Kind != Lag && h.unrecovered(f, at) })
+}
+
+// mayStore reports whether a replica's process may run at a moment.
+func (h *history) mayStore(replica int, at time.Duration) bool {
+	return !h.any(func(f Fault) bool { return f.Broker == replica && f.Kind.Ends() && f.Kind != Stop && f.Has(at) })
+}
+
+// unrecovered reports whether a fault has begun at a moment, and its broker may not have caught up since.
+func (h *history) unrecovered(f Fault, at time.Duration) bool {
+	return f.From <= at && at < h.recoveredAt(f)
+}
+
+// recoveredAt returns when the broker of a fault has caught up. That needs a leader.
+func (h *history) recoveredAt(f Fault) time.Duration {
+	at := f.To
+	for _, p := range h.pauses {
+		if p.Has(at) {
+			at = p.To
+		}
 	}
-	return Losses{{Span: lost}}
+	return min(max(at, f.To+h.CatchUp), Forever)
+}
+
+// continuesWithout is exception 4. It reports whether a replica that has lost power may lead while another one is missing:
+// that one has failed before the controller knew the order, and stays away for the whole wait.
+func (h *history) continuesWithout(missing int, power Fault) bool {
+	unordered := Span{power.From - LastSecond, h.orderKnownAt(power)}
+	away := those(h.faults, func(f Fault) bool { return f.Broker == missing && f.Kind.disables() })
+	return missing != power.Broker && slices.ContainsFunc(away, func(f Fault) bool { return f.Overlaps(unordered) }) &&
+		slices.ContainsFunc(away, func(f Fault) bool { return f.Overlaps(Span{power.To + h.ReplicaWait - 1, Forever}) })
+}
+
+// orderKnownAt returns from when the controller knows that a replica which still runs has outlasted a loss of power.
+func (h *history) orderKnownAt(power Fault) time.Duration {
+	if !h.keepsController() || h.during(Cut, power.From) || h.answeredLate(power) {
+		return h.replacedAt(power)
+	}
+	return min(h.replacedAt(power), power.From+Outlasting)
 }
 
 // replacedAt returns from when a failed broker no longer counts as in sync, if a replica has outlasted it.
@@ -94,7 +143,8 @@ func (h *history) replacedAt(f Fault) time.Duration {
 	case !f.Kind.disables(), h.during(Cut, soon), h.during(EnsembleDown, soon), len(h.working(soon)) == 0:
 		return Forever
 	case outvoted:
-		return f.From + h.replacement(f.From)
+		limit, _ := h.replacement(f.From)
+		return f.From + limit
 	}
 	return soon + h.Session
 }
@@ -103,7 +153,11 @@ func (h *history) replacedAt(f Fault) time.Duration {
 func (h *history) behindSince(replica int, at time.Duration) time.Duration {
 	since := at
 	for _, f := range slices.Backward(h.faults) {
-		if f.concerns(replica) && f.From < since && since < f.To+h.CatchUp {
+		switch {
+		case !f.concerns(replica) || since <= f.From || f.To+h.CatchUp <= since:
+		case f.Kind == Lag:
+			since = max(f.From, since-h.LagMax)
+		default:
 			since = f.From
 		}
 	}
@@ -114,19 +168,20 @@ func (h *history) behindSince(replica int, at time.Duration) time.Duration {
 func (h *history) uncopiedLosses() (losses Losses) {
 	for _, f := range h.faults {
 		for _, leader := range those(h.Replicas, f.concerns) {
-			if span := h.uncopied(f, leader); span.From < span.To {
-				losses = append(losses, Loss{Span: span, Leader: leader})
+			if span, because := h.uncopied(f, leader); because != "" {
+				losses = append(losses, Loss{Span: span, Leader: leader, Because: because})
 			}
 			if f.Kind == Cut { // the leader can be replaced for it at any time
-				losses = append(losses, Loss{Span{f.From, f.To + Failover}, leader, LastMoments})
+				losses = append(losses, Loss{Span{f.From, f.To + Failover}, leader, LastMoments, lastMoments})
 			}
 		}
 	}
 	return losses
 }
 
-// uncopied returns the time whose records a fault can cost, if it strikes the leader.
-func (h *history) uncopied(f Fault, leader int) Span {
+// uncopied returns the time whose records the next leader may lack, if a fault strikes the leader. Without a sentence
+// there is none.
+func (h *history) uncopied(f Fault, leader int) (Span, Sentence) {
 	var behind, electable []time.Duration // of the followers; of those that Kafka could elect
 	for _, b := range h.otherReplicas(leader) {
 		since := h.behindSince(b, f.From)
@@ -135,30 +190,25 @@ func (h *history) uncopied(f Fault, leader int) Span {
 			electable = append(electable, since)
 		}
 	}
-	earliest := func(times []time.Duration) time.Duration { return slices.Min(append(times, f.From)) - LastMoments }
-	lost := Span{f.From - LastMoments, f.From + LastMoments}
-	kafkaWaits := f.To-f.From < h.Session*2/3 // its brokers ping after a third of the session
-	switch {
-	case f.Kind == Stop && len(electable) > 0 && h.any(func(e Fault) bool { return e.preventsHandover(f) }): // a failover, when it exits
-		lost = Span{earliest(electable), f.To}
-	case f.Kind == Stop, f.Kind == Lag:
-		return Span{}
-	case f.Kind == DiskLoss:
-		lost.From = earliest(behind)
-	case f.Kind == PowerLoss && !h.Flushed:
-		lost.From = min(earliest(electable), f.From-LastSecond)
-	case len(electable) == 0:
-		return Span{}
-	case f.Kind == Isolation && !kafkaWaits: // Kafka's leader acknowledges until it learns of its session's end
-		lost = Span{earliest(electable), f.To + Failover}
-	case f.Kind == Cut && !kafkaWaits && h.mayBeAhead(f.From): // what its followers lack, until it can tell
-		lost = Span{earliest(electable), f.From + LateBroker}
-	case f.Kind.Ends(), !kafkaWaits:
-		lost.From = earliest(electable)
-	case slices.Max(behind) == f.From: // the new leader's lag behind the other followers
-		lost.From = earliest(electable)
+	if len(electable) == 0 {
+		return Span{}, ""
 	}
-	return lost
+	lacked := Span{slices.Min(electable) - LastMoments, f.From + LastMoments}
+	switch {
+	case f.Kind == Stop && h.any(func(e Fault) bool { return e.preventsHandover(f) }): // a failover, when it exits
+		return Span{lacked.From, f.To}, onlyIfCaughtUp
+	case f.Kind == Stop, f.Kind == Lag:
+		return Span{}, ""
+	case f.Kind.Ends():
+		return lacked, onlyIfCopied
+	case slices.Max(behind) == f.From: // one follower has all
+		return lacked, lastMoments
+	case f.To-f.From < h.Session:
+		return Span{f.From - LastMoments, lacked.To}, lastMoments
+	case f.Kind == Freeze:
+		return lacked, onlyIfCopied
+	}
+	return Span{lacked.From, f.From + LateBroker}, followersLack // it acknowledges until it can tell who has failed
 }
 
 // preventsHandover reports whether a fault keeps a broker that stops from reaching the others.

@@ -1,6 +1,7 @@
 package guarantees
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -8,7 +9,8 @@ import (
 // Pause is a time without a promise of writes.
 type Pause struct {
 	Span
-	Cause Cause
+	Cause   Cause
+	Because Sentence
 }
 
 // Cause is the part of the page that allows a pause.
@@ -18,7 +20,6 @@ const (
 	Replacement Cause = iota // the conditions of "Writes" hold, and the first table has the time
 	Restart                  // all brokers have ended, and enough return
 	Outage                   // neither: the partition returns wherever Apache's would
-	Handover                 // a broker has returned, and takes its place again
 )
 
 // together is how close faults are that no broker can tell apart.
@@ -30,21 +31,21 @@ const longWaits = 6
 // sweep follows a partition from one event to the next.
 type sweep struct {
 	*history
-	pauses []Pause
-	inSync []int         // the replicas that were certainly in sync before the latest faults
-	last   []int         // the same before it became empty
-	latest time.Duration // when those faults began
-	paused time.Duration // the end of the pauses so far, apart from an outage that lasts
-	outage time.Duration // the beginning of that one, or Forever
+	inSync     []int         // the replicas that were certainly in sync before the latest faults
+	last       []int         // the same before it became empty
+	committing []int         // the same before it became smaller than MinInsync
+	latest     time.Duration // when those faults began
+	paused     time.Duration // the end of the pauses so far, apart from an outage that lasts
+	outage     *Pause        // that one, or nil
 }
 
-func (h *history) pauses() []Pause {
+func (h *history) findPauses() {
 	var events []time.Duration
 	for _, f := range h.faults {
 		events = append(events, f.From, f.To)
 	}
 	slices.Sort(events)
-	s := sweep{history: h, inSync: h.Replicas, paused: -Forever, outage: Forever}
+	s := sweep{history: h, inSync: h.Replicas, paused: -Forever}
 	before := -Forever
 	for _, at := range those(slices.Compact(events), func(at time.Duration) bool { return at < Forever }) {
 		if at-before > together {
@@ -53,10 +54,7 @@ func (h *history) pauses() []Pause {
 		s.step(at)
 		before = at
 	}
-	if s.outage < Forever {
-		s.pause(Span{s.outage, Forever}, Outage)
-	}
-	return s.pauses
+	s.endOutage(Forever)
 }
 
 // settle lets the time between two events pass.
@@ -67,8 +65,11 @@ func (s *sweep) settle(from, to time.Duration) {
 	if len(s.inSync) > 0 {
 		s.last = s.inSync
 	}
+	if len(s.inSync) >= s.MinInsync {
+		s.committing = s.inSync
+	}
 	s.inSync, s.latest = common(s.survivors(from), sound), to
-	if s.outage == Forever && max(s.paused, from+s.CatchUp) <= to {
+	if s.outage == nil && max(s.paused, from+s.CatchUp) <= to {
 		s.inSync = sound
 	}
 }
@@ -80,82 +81,149 @@ func (s *sweep) survivors(at time.Duration) []int {
 	})
 }
 
-func (s *sweep) pause(span Span, cause Cause) {
-	s.pauses, s.paused = append(s.pauses, Pause{span, cause}), max(s.paused, span.To)
+func (s *sweep) pause(p Pause) {
+	s.pauses = append(s.pauses, p)
+	s.paused = max(s.paused, p.To)
+}
+
+func (s *sweep) endOutage(at time.Duration) {
+	if s.outage != nil {
+		s.outage.To = at
+		s.pause(*s.outage)
+		s.outage = nil
+	}
 }
 
 func (s *sweep) step(at time.Duration) {
-	wait, cause := s.wait(at)
-	begins := max(at, s.paused) // the times of faults that overlap add up
-	if s.during(Cut, at) {      // but the time for broken links is for any number of them
-		begins = at
-	}
-	switch replacement := s.replacement(at); {
-	case wait == Forever:
-		s.outage = min(s.outage, at)
-	case s.outage < Forever, cause != Replacement:
-		if cause == Replacement {
-			cause = Outage
-		}
-		s.pause(Span{min(s.outage, at), at + s.CatchUp + wait + replacement}, cause)
-		s.outage = Forever
+	wait := s.wait(at)
+	replacement, because := s.replacement(at)
+	switch {
+	case wait.lasts == Forever:
+		s.endOutage(at)
+		s.outage = &Pause{Span{at, Forever}, Outage, wait.because}
+	case s.outage != nil:
+		because = cmp.Or(wait.because, s.outage.Because)
+		s.endOutage(at)
+		s.pause(Pause{Span{at, at + s.CatchUp + wait.lasts + replacement}, cmp.Or(wait.cause, Outage), because})
+	case wait.cause != Replacement:
+		s.pause(Pause{Span{at, at + s.catchUpLeft(at) + wait.lasts + max(replacement, Failover)}, wait.cause, wait.because})
 	case replacement > 0:
-		s.pause(Span{begins, begins + replacement}, Replacement)
-	default:
-		s.pauses = append(s.pauses, Pause{Span{at, begins + Failover}, Handover})
+		s.pause(Pause{Span{at, at + replacement}, Replacement, because})
 	}
+}
+
+// catchUpLeft returns how long the brokers that have returned may still need.
+func (h *history) catchUpLeft(at time.Duration) (left time.Duration) {
+	for _, f := range h.faults {
+		if f.Kind != Lag && f.To <= at {
+			left = max(left, f.To+h.CatchUp-at)
+		}
+	}
+	return left
 }
 
 // replacement returns the time that the tables have for the faults that begin at a moment.
-func (h *history) replacement(at time.Duration) (longest time.Duration) {
-	for _, f := range those(h.faults, func(f Fault) bool { return f.From == at && f.Broker != 0 }) {
-		limit := Failover
-		switch {
-		case h.during(Cut, at):
-			limit = BrokenLinks
-		case f.Kind == Hang:
-			limit = HungDisk
+func (h *history) replacement(at time.Duration) (longest time.Duration, because Sentence) {
+	for _, f := range those(h.faults, func(f Fault) bool { return f.From == at && f.Broker != 0 && f.Kind != Lag }) {
+		if limit, sentence := h.timeFor(f); limit > longest {
+			longest, because = limit, sentence
 		}
-		wasLate := func(e Fault) bool { return (e.Kind.silences() || e.Kind == Cut) && e.To <= at }
-		if f.Kind.silences() && h.any(wasLate) {
-			limit += LateBroker
-		}
-		if (f.Kind.silences() || f.Kind == Cut) && h.mayBeAhead(at) {
-			limit += h.Session
-		}
-		if h.any(func(e Fault) bool { return e.Kind == EnsembleLeader && e.Overlaps(Span{at, at + limit}) }) {
-			limit += EnsembleElection
-		}
-		longest = max(longest, limit)
 	}
-	return longest
+	return longest, because
 }
 
-// mayBeAhead reports whether all followers of some leader may lag behind acks=1.
-func (h *history) mayBeAhead(at time.Duration) bool {
-	lagging := those(h.Replicas, func(b int) bool { return h.behindSince(b, at) < at-together })
-	return h.Acks1 && len(lagging) >= len(h.Replicas)-1
+// timeFor returns the time that the tables have for a broker's fault, and the last row that adds to it.
+func (h *history) timeFor(f Fault) (limit time.Duration, because Sentence) {
+	switch {
+	case h.during(Cut, f.From):
+		limit, because = BrokenLinks, linksBreak
+	case f.Kind == Hang:
+		limit, because = HungDisk, diskHangs
+	case f.Kind == DiskLoss:
+		limit, because = Failover, diskIsLost
+	case f.Kind.silences():
+		limit, because = Failover, machineDies
+	default:
+		limit, because = Failover, brokerEnds
+	}
+	if f.Kind.silences() && h.answeredLate(f) {
+		limit, because = limit+LateBroker, answeredLate
+	}
+	if (f.Kind.silences() || f.Kind == Cut) && h.mayBeAhead(f) {
+		limit, because = limit+h.Session, leaderIsAhead
+	}
+	if h.any(func(e Fault) bool { return e.Kind == EnsembleLeader && e.Overlaps(Span{f.From, f.From + limit}) }) {
+		limit, because = limit+EnsembleElection, ensembleElects
+	}
+	return limit, because
 }
 
-// wait returns how long the state at a moment delays writes, on top of the time for a replacement or for catching up.
-func (s *sweep) wait(at time.Duration) (time.Duration, Cause) {
+// answeredLate reports whether a witness may have had a late answer from a fault's broker before it. The page has a minute
+// for that, which no sequence outlasts. A mishap does not know how long ago its earlier episodes were.
+func (h *history) answeredLate(f Fault) bool {
+	return h.any(func(e Fault) bool {
+		delays := e.Kind == Isolation || (e.concerns(f.Broker) && (e.Kind == Freeze || e.Kind == Hang || e.Kind == Cut))
+		return delays && e.To <= f.From
+	})
+}
+
+// mayBeAhead reports whether a fault may strike a leader whose followers all lag behind acks=1.
+func (h *history) mayBeAhead(f Fault) bool {
+	leaders := h.Replicas[:1]
+	if h.any(func(e Fault) bool { return e != f && e.Kind != Lag && e.concerns(h.Replicas[0]) && e.From <= f.From }) {
+		leaders = h.Replicas
+	}
+	keepsUp := func(b int) bool { return h.behindSince(b, f.From) >= f.From-together }
+	return h.Acks1 && slices.ContainsFunc(leaders, func(leader int) bool {
+		return f.concerns(leader) && !slices.ContainsFunc(h.otherReplicas(leader), keepsUp)
+	})
+}
+
+// delay is how long a state delays writes, on top of the time for a replacement or for catching up.
+type delay struct {
+	lasts   time.Duration
+	cause   Cause
+	because Sentence
+}
+
+// wait returns the delay of the state at a moment.
+func (s *sweep) wait(at time.Duration) delay {
 	working := s.working(at)
 	replicas, inSync := common(s.Replicas, working), s.survivors(at)
 	switch {
 	case len(replicas) < s.MinInsync:
-		return Forever, Outage
+		return delay{Forever, Outage, needsInSync}
 	case s.during(EnsembleDown, at) && (len(inSync) < s.MinInsync || s.failsWithoutEnsemble(at)):
-		return Forever, Outage
+		return delay{Forever, Outage, ensembleDown}
 	case s.during(Cut, at) && !s.linked(at, working, inSync):
-		return Forever, Outage
+		if len(inSync) > 0 && s.kafkaShrinks(at, replicas) {
+			return delay{s.sessionsLeft(at) + s.LagTime*3/2, Outage, needsMajority}
+		}
+		return delay{Forever, Outage, needsMajority}
 	case len(inSync) == 0:
 		return s.waitWithoutSurvivor(at, replicas)
 	case 2*len(working) <= s.Brokers:
-		return s.Session, Outage
+		return delay{s.sessionsLeft(at), Outage, noMajority}
 	case len(inSync) < s.MinInsync:
-		return s.sessionsLeft(at), Outage
+		return delay{s.sessionsLeft(at), Outage, needsInSync}
 	}
-	return 0, Replacement
+	return delay{}
+}
+
+// kafkaShrinks reports whether Kafka gets around broken links, whichever of the working replicas leads: each one reaches
+// the controller and enough followers, and removes the others from the ISR after the lag time.
+func (h *history) kafkaShrinks(at time.Duration, replicas []int) bool {
+	reached := func(leader int) []int {
+		return those(replicas, func(b int) bool {
+			return b == leader || !h.any(func(f Fault) bool { return f.Kind == Cut && f.Has(at) && f.concerns(leader) && f.concerns(b) })
+		})
+	}
+	return h.keepsController() && !slices.ContainsFunc(replicas, func(leader int) bool { return len(reached(leader)) < h.MinInsync })
+}
+
+// keepsController reports whether the first controller is known, and nothing ever happens to it or the ensemble.
+func (h *history) keepsController() bool {
+	return h.Controller != 0 && !h.any(func(f Fault) bool { return f.concerns(h.Controller) || f.Kind == EnsembleDown })
 }
 
 // failsWithoutEnsemble reports whether a broker has failed that was not replaced before the ensemble went down.
@@ -166,22 +234,29 @@ func (h *history) failsWithoutEnsemble(at time.Duration) bool {
 	})
 }
 
-// sessionsLeft returns for how long Kafka would still wait for the brokers that have failed.
+// sessionsLeft returns for how long Kafka would still wait for the brokers that have failed. An ensemble that returns
+// begins all sessions again.
 func (h *history) sessionsLeft(at time.Duration) (left time.Duration) {
+	renewed := -Forever
+	for _, f := range h.faults {
+		if f.Broker == 0 && f.From <= at {
+			renewed = max(renewed, min(f.To, at))
+		}
+	}
 	for _, f := range h.faults {
 		if f.Has(at) && f.Kind.disables() {
-			left = max(left, f.From+h.Session-at)
+			left = max(left, max(f.From, renewed)+h.Session-at)
 		}
 	}
 	return left
 }
 
 // waitWithoutSurvivor is for a partition whose in-sync replicas have all failed. Enough replicas are back.
-func (s *sweep) waitWithoutSurvivor(at time.Duration, back []int) (time.Duration, Cause) {
+func (s *sweep) waitWithoutSurvivor(at time.Duration, back []int) delay {
 	emptied, hurt := s.struckBy(at, DiskLoss), s.struckBy(at, DiskLoss, PowerLoss)
-	cause := Outage
+	cause, because := Outage, needsInSync
 	if s.any(func(f Fault) bool { return f.From <= at && s.allEnded(f.From) }) {
-		cause = Restart
+		cause, because = Restart, allRestart
 	}
 	last, allBack := s.last, len(back) == len(s.Replicas)
 	if len(s.inSync) > 0 {
@@ -189,24 +264,22 @@ func (s *sweep) waitWithoutSurvivor(at time.Duration, back []int) (time.Duration
 	}
 	last = slices.Concat(last, s.unnoticedAtStop(at, last))
 	switch {
-	case allBack && len(emptied) == 0 && len(s.working(at)) < s.Brokers: // the absent one may be the controller
-		return s.Session, cause
-	case allBack && len(emptied) == 0:
-		return 0, cause
+	case allBack && len(common(emptied, last)) == 0: // an absent broker may be the controller
+		return delay{s.sessionsLeft(at), cause, because}
 	case allBack && len(hurt) < s.MinInsync:
-		return s.sessionsLeft(at) + s.ReplicaWait, Outage
-	case len(common(emptied, back)) > 0: // exception 4
-		return Forever, Outage
-	case cause == Restart && len(s.struckBy(at, PowerLoss)) == len(s.Replicas) && s.fellWithTheLast(at, back): // and one does not boot
+		return delay{s.sessionsLeft(at) + s.ReplicaWait, Outage, waitsAWhile}
+	case len(common(common(emptied, last), back)) > 0:
+		return delay{Forever, Outage, waitsForADisk}
+	case cause == Restart && len(s.struckBy(at, PowerLoss)) == len(s.Replicas) && s.fellWithTheLast(at, back):
 	case len(common(last, back)) == len(last):
-	case s.MinInsync > 1 && !s.Acks1 && len(common(hurt, back)) == 0 && s.leavesEligible(at, last): // exception 3
+	case s.MinInsync > 1 && !s.Acks1 && len(common(common(hurt, back), s.committing)) == 0 && s.leavesEligible(at, last):
 	default:
-		return Forever, Outage
+		return delay{Forever, Outage, waitsForTheLast}
 	}
 	if cause == Restart {
-		return max(s.ReplicaWait, s.Session), cause
+		return delay{max(s.ReplicaWait, s.Session), cause, oneStaysDown}
 	}
-	return s.Session + longWaits*s.ReplicaWait, Outage
+	return delay{s.sessionsLeft(at) + longWaits*s.ReplicaWait, Outage, waitsAWhile}
 }
 
 // fellWithTheLast reports whether one of some replicas was far from being replaced when the last broker lost its power.

@@ -1,0 +1,42 @@
+package guarantees
+
+// Sentence quotes docs/guarantees.md, without its links. Every pause and every loss that Promise allows names the one that
+// allows it, and a test finds each of them on the page.
+type Sentence string
+
+// The sentences that allow pauses.
+const (
+	brokerEnds   Sentence = "| a broker stops or is killed | all | under 1 s |"
+	machineDies  Sentence = "| a machine dies, freezes or loses its network | all | 1 s |"
+	diskHangs    Sentence = "| a disk hangs | all | 2 s;"
+	linksBreak   Sentence = "| single links between brokers break | all | 10 s |"
+	diskIsLost   Sentence = "| a disk is lost | all | under 1 s |"
+	ensembleDown Sentence = "| the ensemble is down | all | no pause, but a failed leader is not replaced |"
+	allRestart   Sentence = "| all brokers restart | all | until they run |"
+	oneStaysDown Sentence = "until the others have run for 10 s, and its 18 s session has ended"
+
+	needsInSync   Sentence = "`min.insync.replicas` of the partition's in-sync replicas are in that majority."
+	needsMajority Sentence = "A majority of the brokers reach each other and the ensemble"
+
+	ensembleElects Sentence = "| the ensemble's leader fails with it | up to 1 s more |"
+	answeredLate   Sentence = "| it has answered late in the last minute | up to 3 s more |"
+	noMajority     Sentence = "| no majority is left, as with one of two brokers | 18 s, as in Kafka |"
+	leaderIsAhead  Sentence = "| all followers lag behind `acks=1` | 18 s more, also for `acks=all` |"
+
+	waitsAWhile     Sentence = "a partition waits only 10 to 60 s for a missing replica."
+	waitsForTheLast Sentence = "If the leader then fails, too, that follower may lack acknowledged records. It is not elected"
+	waitsForADisk   Sentence = "If the in-sync replicas that are back have lost their disks, bring back another, or run an unclean election."
+)
+
+// The sentences that allow losses.
+const (
+	uncleanElection Sentence = "An *unclean election* makes a replica the leader although it may lack acknowledged records, and gives those up."
+	allCopiesLost   Sentence = "| every replica with all records is lost | what the others have |"
+	allLosePower    Sentence = "a power failure of all replicas can lose the last second"
+	orderUnknown    Sentence = "the partition continues after its wait. It can then lack the last second before the loss of power"
+
+	onlyIfCopied   Sentence = "a failover, if the new leader has copied it"
+	onlyIfCaughtUp Sentence = "a planned handover, if the followers catch up within 20 s"
+	lastMoments    Sentence = "| the leader freezes, is isolated, or is replaced for a hung disk or broken link | its last 50 ms, plus the new leader's lag behind the other followers |"
+	followersLack  Sentence = "| all followers lag, and it loses its links or its disk hangs for over 18 s | what the followers lack |"
+)
