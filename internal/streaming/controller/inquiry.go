@@ -98,7 +98,7 @@ type inquiries struct {
 
 // inquiry has the controller's knowledge about the logs of a partition without a leader.
 type inquiry struct {
-	since    time.Time          // when the inquiry began, or when returned last grew
+	since    time.Time          // when the inquiry began, or when the last replica returned
 	returned []cluster.BrokerID // the replicas that have been asked
 	ends     map[cluster.BrokerID]logEnd
 	// begins has the replicas' notes: where an epoch began that the replica led. A note stays true,
@@ -406,6 +406,10 @@ func (q *inquiries) onLogEnds(event logEndsAnswered) {
 		}
 		_, end.ownFolder = cluster.Tagged(&answer.UnknownTags, cluster.OwnFolderTag)
 		_, end.cleanStop = cluster.Tagged(&answer.UnknownTags, cluster.CleanStopTag)
+		// The registration of a dead machine may have been asked before. Then the replica has returned only now.
+		if registered := q.brokers[event.id].knownSince; p.inquiry.lacksAnswer(event.id) && registered.After(p.inquiry.since) {
+			p.inquiry.since = registered
+		}
 		p.inquiry.ends[event.id] = end
 		return true
 	})

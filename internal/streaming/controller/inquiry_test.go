@@ -428,6 +428,27 @@ func TestTheSessionOfAnAbsentLeaderCountsTowardsTheWait(t *testing.T) {
 	}
 }
 
+// The registration of broker 2 outlasts its machine, and is asked. Broker 1 has all records, and is about to return.
+func TestTheWaitBeginsWhenAReplicaReallyReturns(t *testing.T) {
+	w := newFailingWorld(t, nil)
+	for _, id := range ids(1, 2, 3) {
+		w.unregister(id)
+	}
+	w.returned(2)
+	w.electedCore(9)
+	w.waitForAnswers(longWait * defaultReplicaWait)
+	w.restart(3)
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{3: {lost: true}}, nil)
+	w.expire(2)
+	w.waitForAnswers(longWait * defaultReplicaWait)
+
+	w.restart(2)
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{2: {offset: 75}}, nil)
+	w.wantLeader("immediately", cluster.NoBroker)
+	w.waitForAnswers(defaultReplicaWait)
+	w.wantLeader("after the wait", 2)
+}
+
 func alwaysPreferred() Event { return electLeaders{kmsg.NewPtrElectLeadersRequest()} }
 
 // Answers of an earlier incarnation do not count. A new controller continues to wait for the
