@@ -57,6 +57,7 @@ func (l *load) send() {
 	l.probes = append(l.probes, l.p.Now())
 	if l.pending < 0 {
 		l.pending = l.newRecord(replication.AcksAll)
+		l.repeat(l.pending, quickRepeats)
 	}
 	l.sendPending()
 	for _, b := range l.leaders() {
@@ -64,6 +65,22 @@ func (l *load) send() {
 			l.append(b, l.newRecord(replication.AcksLeader), record.DefaultOptions(), func(error) {})
 		}
 	}
+}
+
+// quickRepeats is how often a producer repeats a new record within its patience, as after an error that names the new
+// leader. Otherwise a handover of milliseconds would look like a pause until its next turn.
+const quickRepeats = 4
+
+func (l *load) repeat(value, times int) {
+	l.p.After(l.patience()/(quickRepeats+1), func() {
+		if l.pending != value {
+			return
+		}
+		l.sendPending()
+		if times > 1 {
+			l.repeat(value, times-1)
+		}
+	})
 }
 
 func (l *load) hasty() bool { return l.part.tp.Topic != topic }
