@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -72,6 +73,10 @@ func (r *requestedElections) onRequest(request *kmsg.ElectLeadersRequest) {
 		r.electPreferred(parts, true, each, answer)
 	}
 }
+
+// standsAsideMax outlasts the time for which a broker refuses clients after its verdict, if a witness has failed before it
+// could withdraw its report. No automatic election chooses the broker in that time.
+const standsAsideMax = 4 * time.Second
 
 // electPreferred may call each and done in a later step. replies says that done answers a request.
 func (r *requestedElections) electPreferred(parts []*partition, replies bool, each func(outcome), done func()) {
@@ -195,7 +200,7 @@ func (r *requestedElections) rebalance() {
 	})
 	var parts []*partition
 	for _, id := range r.brokerIDs() {
-		if len(misplaced[id])*100 <= total[id]*r.imbalancePercent {
+		if len(misplaced[id])*100 <= total[id]*r.imbalancePercent || r.now.Before(r.brokers[id].recoveredAt.Add(standsAsideMax)) {
 			continue
 		}
 		for _, p := range misplaced[id] {

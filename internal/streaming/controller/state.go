@@ -69,6 +69,7 @@ type broker struct {
 	cluster.Broker
 	knownSince   time.Time
 	lostAt       time.Time // when it stopped being live
+	recoveredAt  time.Time // when its last verdict ended
 	shuttingDown bool
 	suspected    bool
 	unresponsive *journal.UnresponsiveBroker

@@ -74,6 +74,7 @@ func (m *membership) onHealth(summary health.Summary) {
 			m.logLost(b, string(b.unresponsive.Cause()))
 		case !was && b.live():
 			recovered = append(recovered, id)
+			b.recoveredAt = m.now
 			m.log(slog.LevelInfo, "broker responds again", "broker", id, "brokerEpoch", b.Epoch)
 		}
 	}

@@ -54,3 +54,16 @@ func TestARefusedFollowerFillsNoQueue(t *testing.T) {
 		t.Errorf("%d requests to brokers, and the state is %+v", len(w.sends), w.state("t", 0))
 	}
 }
+
+func TestNoRebalanceToABrokerThatMayStillStandAside(t *testing.T) {
+	w := newFailingWorld(t, nil)
+	w.confirmRoles(2)
+	w.silence(1)
+	w.silence()
+	w.step(alterRequestFor(w, w.core.topics["t"].partitions[0], ids(2, 3, 1)))
+	w.step(rebalanceTicked{})
+	w.wantLeader("just after its verdict", 2)
+	w.now = w.now.Add(standsAsideMax)
+	w.step(rebalanceTicked{})
+	w.wantLeader("later", 1)
+}
