@@ -105,6 +105,7 @@ func (l *load) sendPending() {
 		l.inFlight[mine] = true
 		l.append(b, l.pending, options, func(err error) {
 			delete(l.inFlight, mine)
+			l.p.Trace("answered", "%v record %d by broker %d: %v", l.part, mine.value, mine.broker, err)
 			switch {
 			case mine.value != l.pending:
 			case err == nil:

@@ -171,6 +171,9 @@ func (h *history) uncopiedLosses() (losses Losses) {
 			if span, because := h.uncopied(f, leader); because != "" {
 				losses = append(losses, Loss{Span: span, Leader: leader, Because: because})
 			}
+			if f.Kind == Isolation && f.To-f.From >= h.Session { // as in Kafka, it learns of its session's end only when it is back
+				losses = append(losses, Loss{Span: Span{f.To, f.To + Failover}, Leader: leader, Because: onlyIfCopied})
+			}
 			if f.Kind == Cut { // the leader can be replaced for it at any time
 				losses = append(losses, Loss{Span{f.From, f.To + Failover}, leader, LastMoments, lastMoments})
 			}
