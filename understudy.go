@@ -19,6 +19,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -274,11 +275,18 @@ func (c *Cluster) startBrokers(ctx context.Context, addresses []string) error {
 	if err := c.awaitMetadata(ctx); err != nil {
 		return err
 	}
-	for _, one := range c.brokers {
-		starting.Go(func() { one.AwaitUsable(ctx) })
-	}
-	starting.Wait()
+	c.awaitUsable(ctx)
 	return nil
+}
+
+// awaitUsable asks each broker twice, because one can be content with leaders from before the restart, and learn of
+// the elections later. A broker that gives up has logged why.
+func (c *Cluster) awaitUsable(ctx context.Context) {
+	for _, one := range slices.Concat(c.brokers, c.brokers) {
+		if !one.AwaitUsable(ctx) {
+			return
+		}
+	}
 }
 
 // metadataWait limits how long Start waits for the brokers to learn of each other.

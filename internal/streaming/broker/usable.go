@@ -16,7 +16,8 @@ const usableWait = 5 * time.Second
 // AwaitUsable waits until a client's first request succeeds without a retry. After a restart, that takes longer than
 // Start: leaders have to be elected, followers have to join the ISRs, and coordinators have to load their state.
 // It does not wait for a partition with a replica that is down, because that broker may be started next.
-func (b *Broker) AwaitUsable(ctx context.Context) {
+// It returns false if it has given up.
+func (b *Broker) AwaitUsable(ctx context.Context) bool {
 	whole := true // all partitions that this broker leads have their replicas
 	for topic := range b.metadata.Image().Topics() {
 		for number := range topic.Partitions {
@@ -32,17 +33,19 @@ func (b *Broker) AwaitUsable(ctx context.Context) {
 				return !known || image.Alive(p.Leader) && (p.Leader != b.id || b.leadsFully(tp, &p, &committed))
 			}
 			if !b.awaitStep(ctx, tp.String(), settled) {
-				return
+				return false
 			}
 		}
 	}
-	if whole { // otherwise a coordinator may wait for its followers
-		b.awaitStep(ctx, "groups and transactions", func() bool { return !b.groups.Loading() && !b.transactions.Loading() })
+	if !whole { // a coordinator may wait for its followers
+		return true
 	}
+	return b.awaitStep(ctx, "groups and transactions", func() bool { return !b.groups.Loading() && !b.transactions.Loading() })
 }
 
+// lacksReplica ignores p.Offline, which can still name a broker that has just started.
 func lacksReplica(image *metadata.Image, p *metadata.Partition) bool {
-	return len(p.Offline) > 0 || slices.ContainsFunc(p.Replicas, func(id cluster.BrokerID) bool { return !image.Alive(id) })
+	return slices.ContainsFunc(p.Replicas, func(id cluster.BrokerID) bool { return !image.Alive(id) })
 }
 
 // leadsFully reports whether this leader accepts acks=all, and has committed the records that it began with.
