@@ -52,7 +52,8 @@ func (h *history) lostCopies(needed int) (losses Losses) {
 	changes = slices.Compact(changes)
 	for i, at := range changes[:len(changes)-1] {
 		if because := h.whyLost(at, needed); because != "" {
-			losses = append(losses, Loss{Span: Span{at, changes[i+1]}, Because: because})
+			// A record can be acknowledged at the very instant of a fault, and before it.
+			losses = append(losses, Loss{Span: Span{at, changes[i+1] + 1}, Because: because})
 		}
 	}
 	return losses
