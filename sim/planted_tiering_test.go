@@ -13,7 +13,7 @@ var tieringBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a start takes the local start for the log start",
-		Edits:   stmt(inLog+"load.go", "l.findLogStart()", ""),
+		Edits:   stmt(inLog+"layout/start.go", "p.LogStart = min(d.remoteStart(), p.LocalStart)", ""),
 		Proves:  []string{"retention-early"},
 		Because: "the broker deletes all remote records when it leads",
 	},

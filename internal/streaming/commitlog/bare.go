@@ -57,7 +57,7 @@ func isBare(entries []fs.DirEntry) bool {
 // createFiles creates the files of a new log, unless its folder has had some. It leaves the indexes closed:
 // those of many new partitions would push the files in use out of the cache.
 func (l *loader) createFiles(id cluster.TopicID) error {
-	if len(l.found) > 0 {
+	if len(l.survey.entries) > 0 {
 		return nil
 	}
 	s := l.published.active()

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
-	"io/fs"
 	"slices"
 
 	"understudy/internal/platform/vfs"
@@ -143,7 +142,7 @@ func (c *checker) writeHistory() error {
 
 // loadHistory reads the file, if there is one. A crash can have moved the log's start back.
 func (l *loader) loadHistory() {
-	if !slices.ContainsFunc(l.found, func(entry fs.DirEntry) bool { return entry.Name() == epochHistoryName }) {
+	if !l.survey.has(epochHistoryName) {
 		return
 	}
 	path := l.location.filePath(epochHistoryName)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
-	"slices"
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/commitlog/logdir"
@@ -157,17 +156,14 @@ func (f *future) dropOriginal(old *folder) {
 	f.dir.Logger.Info("log moved", "topic", h.tp.Topic, "partition", h.tp.Partition, "from", old.dir.Path, "bytes", f.size.Load())
 }
 
-// removeMoveMarks is called before a log is loaded, and so changes. It returns the other entries of its folder.
-func (h *location) removeMoveMarks(entries []fs.DirEntry) ([]fs.DirEntry, error) {
-	var err error
-	entries = slices.DeleteFunc(entries, func(entry fs.DirEntry) bool {
-		marked := entry.Name() == moveSourceName || entry.Name() == moveTargetName
-		if marked {
+// removeMoveMarks is called before a log is loaded, and so changes.
+func (h *location) removeMoveMarks(entries []fs.DirEntry) (err error) {
+	for _, entry := range entries {
+		if entry.Name() == moveSourceName || entry.Name() == moveTargetName {
 			err = errors.Join(err, h.files.fs.Remove(h.filePath(entry.Name())), h.files.fs.SyncDir(h.path()))
 		}
-		return marked
-	})
-	return entries, err
+	}
+	return err
 }
 
 // resumeMoves begins the unfinished moves again. Nothing says that an old copy agrees with its log, so it is

@@ -1,7 +1,6 @@
 package commitlog
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 
@@ -12,68 +11,13 @@ import (
 // later, and its followers would delete their copies. So a start compares the files with the segmentList, and puts an
 // empty segment in the place of missing ones. What a segment lacks is a hole: a Damage at its end.
 //
-// A log that another program has written last has no list. There, beginning.go finds a hole at the start, and checkEnd
-// the others, unless the log is compacted.
+// A log that another program has written last has no list. There, package layout finds a hole at the start by its traces, and
+// checkEnd the others, unless the log is compacted.
 
 var errHole = errors.New("records are missing before the next segment: a file was cut short or deleted")
 
 // IsHole reports whether the records are missing, rather than wrong.
 func (d Damage) IsHole() bool { return d.From == d.To || errors.Is(d.Cause, errHole) }
-
-// addPlaceholders completes the recovered segments, and sets fullSize where records are missing. It returns the segments
-// and the recovery point. A log that lacks its last segments only ends earlier: see LostTail.
-func (l *loader) addPlaceholders(segments []*segment, clean bool, start, recoveryPoint cluster.Offset) ([]*segment, cluster.Offset, error) {
-	list := l.location.listed
-	if list == nil && !l.mayHaveRemote() {
-		list = l.guessList(segments, clean, start)
-	}
-	for _, listed := range list {
-		i, found := slices.BinarySearchFunc(segments, listed.base, func(s *segment, base cluster.Offset) int { return cmp.Compare(s.base, base) })
-		switch {
-		case found && i+1 < len(segments) && segments[i].length() < listed.size:
-			segments[i].fullSize.Store(listed.size)
-		case !found && i < len(segments) && start < segments[i].base && l.needsPlaceholder(segments[:i], listed.base):
-			recoveryPoint = max(recoveryPoint, segments[i].base)
-			s, err := l.newPlaceholder(listed, recoveryPoint)
-			if err != nil {
-				return segments, recoveryPoint, unlessFull(err)
-			}
-			segments = slices.Insert(segments, i, s)
-		}
-	}
-	return segments, recoveryPoint, nil
-}
-
-// needsPlaceholder reports whether nothing else accounts for a missing segment: not the hole before it, and not another
-// replica's file that an operator has put there.
-func (l *loader) needsPlaceholder(before []*segment, base cluster.Offset) bool {
-	if len(before) == 0 {
-		return true
-	}
-	previous := before[len(before)-1]
-	if previous.fullSize.Load() > 0 {
-		return l.mayHaveRemote() // the store may have only one of the two
-	}
-	end, err := previous.endAt(previous.length())
-	return err != nil || end <= base // its first reader finds the cause of an error
-}
-
-func (l *loader) newPlaceholder(listed listedSegment, recoveryPoint cluster.Offset) (*segment, error) {
-	at := l.location
-	if points := &at.dir().RecoveryPoints; points.OnDisk(at.tp) < recoveryPoint { // or a recovery would end the log at the hole
-		points.Set(at.tp, recoveryPoint)
-		if err := points.Write(true); err != nil {
-			return nil, err
-		}
-	}
-	s := newSegment(at, listed.base)
-	s.fullSize.Store(listed.size)
-	if err := s.createFiles(); err != nil {
-		s.markDeleted()
-		return nil, err
-	}
-	return s, nil
-}
 
 // findHoles gives the published segments that are too short their Damage.
 func (l *loader) findHoles() error {
@@ -152,4 +96,27 @@ func (v *segmentScan) addMissingEnd(s *segment, next cluster.Offset) {
 	if end := v.endBefore(len(v.batches), s.base); end < next {
 		v.damaged = append(v.damaged, Damage{Path: s.log.path(), From: v.limit, To: v.limit, First: end, Next: next, Cause: errHole})
 	}
+}
+
+// IsLostBeginning reports whether a damage is an empty segment at the start of a log that is not tiered.
+func (r Repairer) IsLostBeginning(damage Damage) bool {
+	return damage.To == 0 && damage.First <= r.log.StartOffset() && r.log.writer.filesShowStart()
+}
+
+// SkipLostBeginning lets the log start at a later offset, because no replica has the records before it. Truncations lists them.
+func (r Repairer) SkipLostBeginning(below cluster.Offset) error {
+	l := r.log
+	from := l.StartOffset()
+	if from >= below {
+		return nil
+	}
+	if err := r.NoteLosses(cluster.Loss{From: from, Next: below}); err != nil {
+		return err
+	}
+	if err := l.AdvanceStart(below); err != nil {
+		return err
+	}
+	l.location.dir().Logger.Error("no replica has the first records; the log starts after them", "topic", l.location.tp.Topic,
+		"partition", l.location.tp.Partition, "from", from, "start", below)
+	return nil
 }

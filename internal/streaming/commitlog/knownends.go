@@ -60,9 +60,9 @@ func (k *keeper) writeKnownEnds() {
 	_ = vfs.WriteFile(k.dir.FS, filepath.Join(k.dir.Path, knownEndsName), slices.Concat(entries...), false) // only a hint
 }
 
-// fingerprint changes with the log's end and its leader epochs, and with any write to its last segment or that one's index.
-func (l *Log) fingerprint(last *segment, end cluster.Offset) (fingerprint uint64, ok bool) {
-	text := fmt.Appendf(encodeEpochs(l.epochs.list()), "%s %d %d", l.location.tp, last.base, end)
+// fingerprintOf changes with the log's end and its leader epochs, and with any write to its last segment or that one's index.
+func fingerprintOf(tp cluster.TopicPartition, epochs []epochEntry, last *segment, end cluster.Offset) (fingerprint uint64, ok bool) {
+	text := fmt.Appendf(encodeEpochs(epochs), "%s %d %d", tp, last.base, end)
 	for _, f := range []*cachedFile{&last.log, &last.index.offsets.file} {
 		info, err := last.files.fs.Stat(f.path())
 		if err != nil {
@@ -78,19 +78,19 @@ func (l *Log) fingerprint(last *segment, end cluster.Offset) (fingerprint uint64
 // knownEnd returns the entry for a log; none if the next start should read the log.
 func (l *Log) knownEnd() []byte {
 	now := l.published.view()
-	fingerprint, ok := l.fingerprint(now.active(), now.end)
+	fingerprint, ok := fingerprintOf(l.location.tp, l.epochs.list(), now.active(), now.end)
 	if !ok || len(l.Damages()) > 0 {
 		return nil
 	}
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, fingerprint), uint64(l.checker.confirmedEpochs.endlessFrom()))
 }
 
-// recognizes reports whether the log ends as it did at the stop.
-func (l *loader) recognizes(last *segment, end cluster.Offset) bool {
-	fingerprint, ok := l.log.fingerprint(last, end)
-	confirmedFrom, known := l.knownEnds[fingerprint]
-	if ok && known {
-		l.checker.confirmedEpochs.reset(confirmedFrom)
+// lookUp reports whether a log ends as it did at the stop, and returns the offset from which its leader epochs were confirmed.
+func (ends knownEnds) lookUp(tp cluster.TopicPartition, epochs []epochEntry, last *segment, end cluster.Offset) (confirmedFrom cluster.Offset, known bool) {
+	if len(ends) == 0 {
+		return 0, false
 	}
-	return ok && known
+	fingerprint, ok := fingerprintOf(tp, epochs, last, end)
+	confirmedFrom, known = ends[fingerprint]
+	return confirmedFrom, ok && known
 }

@@ -119,7 +119,7 @@ func (h *location) nowMs() int64 { return h.now().UnixMilli() }
 
 // dropSegments renames the files of segments that are no longer published, and schedules their removal.
 // Readers that hold a file keep it. Either kind of broker deletes the files at its start. Their names
-// differ from Apache's, whose deleted segments show which ones were compacted (finishSwaps).
+// differ from Apache's, whose deleted segments show which ones were compacted (layout.Segment.Replaced).
 func (h *location) dropSegments(dropped []*segment) error {
 	if err := h.unlist(dropped); err != nil {
 		return err

@@ -165,7 +165,7 @@ func (l *Log) AssignEpoch(epoch cluster.LeaderEpoch, start cluster.Offset) error
 
 // epochBegun has the checkpoint written after an epoch has begun at the end of the log.
 func (c *checker) epochBegun() {
-	if c.lowerEpochs.exists.Load() { // a recovery needs the checkpoint: see checkSuccession
+	if c.lowerEpochs.exists.Load() { // a recovery needs the checkpoint: see layout.Decide
 		c.location.background(taskFiles)
 	} else {
 		c.location.background(taskNewEpoch)

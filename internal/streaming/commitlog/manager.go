@@ -204,13 +204,9 @@ func (m *Manager) addFound(d *logdir.Directory) error {
 // loadingThreads is how many logs of a directory are loaded at the same time after a clean stop. Each needs a few small reads.
 const loadingThreads = 8
 
-// loadAll loads the logs of a directory with several threads. It removes the mark of a clean
-// shutdown before it changes anything, so that the next start checks everything again after a
-// crash.
+// loadAll loads the logs of a directory with several threads. It removes the mark of a clean shutdown last, before
+// the first append: a start that follows a crash of this one needs the same evidence.
 func (m *Manager) loadAll(d *logdir.Directory) error {
-	if err := d.RemoveCleanMark(); err != nil {
-		return fmt.Errorf("log directory %s: %w", d.Path, err)
-	}
 	began := m.config.Now()
 	var group errgroup.Group
 	threads := max(m.config.RecoveryThreads, 1)
@@ -222,12 +218,9 @@ func (m *Manager) loadAll(d *logdir.Directory) error {
 	for l := range m.keepers[d].logs {
 		tp := l.location.tp
 		group.Go(func() error {
-			recoveryPoint, _ := d.RecoveryPoints.Get(tp)
-			start, _ := d.StartOffsets.Get(tp)
-			highWatermark, _ := d.HighWatermarks.Get(tp)
 			loader := m.newLoader(l)
 			loader.knownEnds = ends
-			if err := loader.load(d.CleanShutdown, recoveryPoint, start, highWatermark); err != nil {
+			if err := loader.load(describe(d, tp)); err != nil {
 				return fmt.Errorf("cannot load log %s: %w", l.location.path(), err)
 			}
 			return nil
@@ -235,6 +228,9 @@ func (m *Manager) loadAll(d *logdir.Directory) error {
 	}
 	if err := group.Wait(); err != nil {
 		return err
+	}
+	if err := d.RemoveCleanMark(); err != nil {
+		return fmt.Errorf("log directory %s: %w", d.Path, err)
 	}
 	if len(d.FoundLogs) > 0 {
 		m.logger.Info("logs loaded", "dir", d.Path, "logs", len(d.FoundLogs), "clean", d.CleanShutdown, "took", m.config.Now().Sub(began))

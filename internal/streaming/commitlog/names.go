@@ -54,6 +54,12 @@ func parseOffsetName(name, suffix string) (cluster.Offset, bool) {
 	return cluster.Offset(offset), err == nil
 }
 
+// leadingOffset returns the offset in the name of any file of a segment.
+func leadingOffset(name string) (cluster.Offset, bool) {
+	digits, _, _ := strings.Cut(name, ".")
+	return parseOffsetName(digits, "")
+}
+
 // partition.metadata has no newline at its end.
 func encodePartitionMetadata(id cluster.TopicID) []byte {
 	return fmt.Appendf(nil, "version: 0\ntopic_id: %s", id)

@@ -124,7 +124,7 @@ func (l *loader) convertSegment(s *segment) error {
 		if err := l.location.files.fs.Remove(index.file.path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		index.onDisk = -1
+		index.onDisk = noIndexFile
 	}
 	if err := l.location.files.fs.SyncDir(l.location.path()); err != nil {
 		return err

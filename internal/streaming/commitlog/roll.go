@@ -29,7 +29,7 @@ func (w *writer) maybeRoll(incoming int64, first, last cluster.Offset, maxTimest
 		return nil, err
 	}
 	if last-w.published.end > math.MaxInt32 {
-		// Recovery accepts the gap if the bases are so far apart (follows).
+		// Recovery accepts the gap if the bases are so far apart (layout.Decide).
 		base := min(first, max(last-math.MaxInt32, active.base+math.MaxInt32+1))
 		return w.rollPastGap(base, nowMs)
 	}

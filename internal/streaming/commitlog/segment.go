@@ -30,7 +30,6 @@ type segment struct {
 	edits atomic.Uint64
 
 	hasTxnIndex atomic.Bool
-	replaced    bool // by compaction, before the start: its last batches may be missing
 	// aborted keeps the content of the transaction index when its file is deleted or replaced.
 	aborted   atomic.Pointer[[]abortedEntry]
 	integrity integrity
@@ -97,7 +96,8 @@ func (s *segment) moved(at *location) *segment {
 	fresh.understated.Store(s.understated.Load())
 	fresh.fullSize.Store(s.fullSize.Load())
 	fresh.integrity.inherit(&s.integrity, fresh.log.path())
-	fresh.replaced, fresh.inherited, fresh.createdMs = s.replaced, s.inherited, s.createdMs
+	fresh.inherited = s.inherited
+	fresh.createdMs = s.createdMs
 	fresh.sinceEntry, fresh.firstTimestamp, fresh.hasFirst = s.sinceEntry, s.firstTimestamp, s.hasFirst
 	fresh.namesSynced, fresh.dataSynced = s.namesSynced, s.dataSynced
 	s.index.RLock()

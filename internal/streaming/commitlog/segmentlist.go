@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"hash/crc32"
-	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -65,26 +64,6 @@ func ListedFiles(fsys vfs.FS, folder string) (paths []string) {
 		paths = append(paths, filepath.Join(folder, offsetName(s.base, logSuffix)))
 	}
 	return paths
-}
-
-// loadList reads the list, if the folder has one.
-func (l *loader) loadList() (err error) {
-	at := l.location
-	if !l.hasFound(segmentListName) {
-		return nil
-	}
-	at.listed, err = readSegmentList(at.files.fs, at.path())
-	if err != nil || at.listed != nil {
-		return err
-	}
-	at.dir().Logger.Warn("list of segments damaged; making it from the files", "path", at.filePath(segmentListName))
-	at.metrics.rebuilt(damagedCheckpoint)
-	return at.writeList(nil)
-}
-
-// hasFound reports whether the folder had a file at the start.
-func (l *loader) hasFound(name string) bool {
-	return slices.ContainsFunc(l.found, func(entry fs.DirEntry) bool { return entry.Name() == name })
 }
 
 // presentList returns what the list may say now.

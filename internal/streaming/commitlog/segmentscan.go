@@ -24,6 +24,7 @@ type scannedBatch struct {
 	base, last     cluster.Offset
 	epoch          cluster.LeaderEpoch
 	timestamp      int64 // the largest
+	confirmed      bool  // it follows damage whose headers lead to its base offset
 }
 
 // scanSegment reads a segment that ends at byte limit and below offset end. No checksum covers the base
@@ -36,15 +37,30 @@ func (c *checker) scanSegment(s *segment, limit int64, end cluster.Offset) (*seg
 func noEpochKnown(cluster.Offset) cluster.LeaderEpoch { return cluster.NoLeaderEpoch }
 
 func (c *checker) scanSegmentWith(s *segment, limit int64, end cluster.Offset, epochAt func(cluster.Offset) cluster.LeaderEpoch) (*segmentScan, error) {
-	file, err := c.location.files.acquire(&s.log)
+	reader, release, err := s.newBatchReader(limit)
 	if err != nil {
 		return nil, err
 	}
-	defer c.location.files.release(&s.log)
-	reader := &batchReader{file: file, path: s.log.path, limit: limit, buffer: make([]byte, recoveryBuffer)}
+	defer release()
+	found, err := readBatches(reader, 0, s.base, end)
+	if err != nil {
+		return nil, err
+	}
+	found.excludeMisplaced(s, end, c.gaps.exists.Load())
+	if !c.lowerEpochs.exists.Load() {
+		before, after := c.epochsAround(s)
+		found.excludeFlippedEpoch(s, before, after, epochAt)
+	}
+	found.locate(s.base, end)
+	return found, nil
+}
+
+// readBatches finds the batches with a right checksum from a position on. After damage, it continues with one whose offsets are
+// after the last good batch or, before the first, at least expected, and below end.
+func readBatches(reader *batchReader, from int64, expected, end cluster.Offset) (*segmentScan, error) {
+	limit := reader.limit
 	out := &segmentScan{limit: limit}
-	expected := s.base
-	for position := int64(0); position < limit; {
+	for position := from; position < limit; {
 		header, size, err := reader.check(position)
 		if err != nil {
 			if !errors.Is(err, ErrCorrupt) || errors.Is(err, errLegacyFormat) {
@@ -56,35 +72,89 @@ func (c *checker) scanSegmentWith(s *segment, limit int64, end cluster.Offset, e
 			} else if resyncErr != nil {
 				return nil, resyncErr
 			}
-			out.damaged = append(out.damaged, Damage{Path: s.log.path(), From: position, To: next, Cause: cause(err)})
+			out.damaged = append(out.damaged, Damage{Path: reader.path(), From: position, To: next, Cause: cause(err)})
 			position = next
 			continue
 		}
-		out.batches = append(out.batches, scannedBatch{position, size, header.BaseOffset(), header.LastOffset(), header.LeaderEpoch(), header.MaxTimestamp()})
-		expected = header.NextOffset()
+		b := scannedBatch{
+			position: position, size: size, base: header.BaseOffset(), last: header.LastOffset(), epoch: header.LeaderEpoch(), timestamp: header.MaxTimestamp(),
+		}
+		if n := len(out.damaged); n > 0 && out.damaged[n-1].To == position {
+			if b.confirmed, err = reader.damageLeadsTo(out.damaged[n-1].From, expected, b); err != nil {
+				return nil, err
+			}
+		}
+		out.batches = append(out.batches, b)
+		expected = b.last + 1
 		position += size
 	}
-	exclude := func(i, count int, reason error) {
-		for _, b := range out.batches[i : i+count] {
-			out.damaged = append(out.damaged, Damage{Path: s.log.path(), From: b.position, To: b.position + b.size, Cause: reason})
+	return out, nil
+}
+
+// damageLeadsTo reports whether damage, from a position and an offset on, confirms the base offset of the batch after it. Only the
+// headers that are still readable in the damage show how many offsets it had. If a size in them is wrong, only the first one counts.
+func (r *batchReader) damageLeadsTo(position int64, first cluster.Offset, after scannedBatch) (bool, error) {
+	byDelta, byCount := first, first
+	for position < after.position {
+		data, err := r.window(position, record.HeaderSize)
+		if err != nil {
+			return false, err
 		}
-		out.batches = slices.Delete(out.batches, i, i+count)
-	}
-	for {
-		i, count, reason := findMisplaced(out.batches, s.base, end, c.gaps.exists.Load())
-		if count == 0 {
+		header := record.Batch(data)
+		byDelta += cluster.Offset(header.LastOffsetDelta()) + 1
+		byCount += cluster.Offset(header.Count())
+		size, err := record.PeekSize(data)
+		if err != nil || int64(size) > after.position-position || size < record.HeaderSize {
 			break
 		}
-		exclude(i, count, reason)
+		position += int64(size)
 	}
-	if !c.lowerEpochs.exists.Load() {
-		before, after := c.epochsAround(s)
-		if i, reason := flippedEpoch(out.batches, before, after, epochAt); reason != nil {
-			exclude(i, 1, reason)
+	return after.base == byDelta || after.base == byCount, nil
+}
+
+// exclude counts some batches as damaged.
+func (v *segmentScan) exclude(s *segment, at, count int, reason error) {
+	for _, b := range v.batches[at : at+count] {
+		v.damaged = append(v.damaged, Damage{Path: s.log.path(), From: b.position, To: b.position + b.size, Cause: reason})
+	}
+	v.batches = slices.Delete(v.batches, at, at+count)
+}
+
+// excludeMisplaced excludes the batches whose offsets do not fit. gaps reports that the log is known to have some.
+func (v *segmentScan) excludeMisplaced(s *segment, end cluster.Offset, gaps bool) {
+	gaps = gaps || v.showsGaps(s.base, end)
+	for {
+		at, count, reason := findMisplaced(v.batches, s.base, end, gaps)
+		if count == 0 {
+			return
 		}
+		v.exclude(s, at, count, reason)
 	}
-	out.locate(s.base, end)
-	return out, nil
+}
+
+// showsGaps reports whether all batches are in order, and offsets are missing before one that is neither the last one nor
+// one of the first two after damage. No single wrong base offset does that.
+func (v *segmentScan) showsGaps(base, end cluster.Offset) bool {
+	shown := false
+	position, trustedFrom := int64(0), 0
+	for i, b := range v.batches {
+		expected := v.endBefore(i, base)
+		if b.base < expected || b.last >= end {
+			return false
+		}
+		if b.position > position {
+			trustedFrom = i + 2
+		}
+		shown = shown || (b.base > expected && trustedFrom <= i && i+1 < len(v.batches))
+		position = b.position + b.size
+	}
+	return shown
+}
+
+func (v *segmentScan) excludeFlippedEpoch(s *segment, before, after cluster.LeaderEpoch, epochAt func(cluster.Offset) cluster.LeaderEpoch) {
+	if at, reason := flippedEpoch(v.batches, before, after, epochAt); reason != nil {
+		v.exclude(s, at, 1, reason)
+	}
 }
 
 func cause(err error) error {
@@ -127,13 +197,13 @@ func findMisplaced(batches []scannedBatch, base, end cluster.Offset, gaps bool) 
 		if i+1 < len(batches) {
 			next = batches[i+1].base
 		}
-		// After a hole, only the batch that follows directly confirms a base offset.
+		// After a hole, only its headers or the batch that follows directly confirm a base offset.
 		hole := i == 0 && b.position > 0 || i > 0 && b.position > batches[i-1].position+batches[i-1].size
 		adjoins := i+1 == len(batches) && end != math.MaxInt64 || i+1 < len(batches) && batches[i+1].position == b.position+b.size
 		switch {
-		case !gaps && hole && adjoins && b.last+1 != next:
+		case !gaps && hole && !b.confirmed && adjoins && b.last+1 != next:
 			return i, 1, fmt.Errorf("offsets %d to %d behind damage, where %d follows", b.base, b.last, next)
-		case b.base < expected || b.last >= end:
+		case b.base < expected || b.last >= end || (b.last >= next && b.last-base > math.MaxInt32): // no segment spans more
 			return i, 1, fmt.Errorf("offsets %d to %d between %d and %d", b.base, b.last, expected, end)
 		case b.last >= next && gaps:
 			return i, 2, fmt.Errorf("offsets %d to %d overlap with offset %d", b.base, b.last, next)

@@ -124,7 +124,7 @@ func (w *writer) truncate(offset cluster.Offset) error {
 		}
 	}
 	// If a power loss undoes the truncation, recovery must not find the epochs of the old batches in
-	// the checkpoint: it would take them for right (see checkSuccession).
+	// the checkpoint: it would take them for right (see layout.Decide).
 	if w.epochs.truncateFromEnd(end) {
 		if err := w.checker.writeEpochs(true); err != nil {
 			return w.location.fail(err)
@@ -348,7 +348,7 @@ func (l *Log) AdvanceStart(offset cluster.Offset) error {
 	}
 	l.writer.starts().Set(l.location.tp, offset)
 	if committed, _ := l.location.dir().HighWatermarks.Get(l.location.tp); committed < offset {
-		l.checkpointHighWatermark(offset) // see reachStart
+		l.checkpointHighWatermark(offset) // see layout/start.go
 	}
 	l.writer.unsavedStart.Store(int64(offset))
 	if passesDamage { // it is not repaired, so a kill must not move the start back: no replica may have a copy then

@@ -19,7 +19,8 @@ import (
 	"understudy/internal/streaming/commitlog/logdir"
 )
 
-// Truncation describes records that a follower has removed because its leader does not have them.
+// Truncation describes records that a follower has removed because its leader does not have them, or that a start has
+// taken out of the log: see aside.
 //
 // Committed records are copied first, to a folder in the partition's folder. Its files are segments
 // without indexes. Apache's brokers ignore it. It stays until an operator deletes it, or the topic is

@@ -87,24 +87,6 @@ func (l *Log) pinStart() error {
 	return cmp.Or(l.writeSmallFiles(true), l.writer.syncNames())
 }
 
-// mayHaveRemote reports whether missing first segments are normal for the log.
-func (l *loader) mayHaveRemote() bool {
-	return l.log.writer.remote.exists.Load() || l.tiered != nil && l.tiered(l.location.tp.Topic)
-}
-
-// findLogStart lowers the log start of a published log that may have remote records. If in doubt it is too low.
-func (l *loader) findLogStart() {
-	l.location.dir().StartOffsets.Protect()
-	start, known := l.location.dir().StartOffsets.Get(l.location.tp)
-	if start > l.published.end { // see reachStart
-		start, known = 0, false
-	}
-	if pinned := known && l.log.writer.remote.exists.Load(); !pinned && len(l.checkpointed) > 0 {
-		start = max(start, l.checkpointed[0].start)
-	}
-	l.published.logStart = min(start, l.published.start)
-}
-
 // NoteCopied says below which offset tiered storage has the records.
 func (l *Log) NoteCopied(below cluster.Offset) { l.copiedBelow.Store(&below) }
 

@@ -11,9 +11,6 @@ import (
 	"strconv"
 	"strings"
 
-	"understudy/internal/platform/vfs"
-	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
 	"understudy/internal/tools/admin"
 )
 
@@ -79,19 +76,6 @@ const lostFilesRemedy = "If other brokers have the partition, stop this broker, 
 const gapRemedy = "If no replica has a segment from the middle of a log, consumers skip its records. Start the brokers of all " +
 	"replicas: the leader may wait for their answers."
 
-// missingListed returns the names of the segments that a folder must have, and that are gone or empty.
-func missingListed(folder string) (names []string) {
-	for _, path := range commitlog.ListedFiles(vfs.OS(), folder) {
-		if info, err := os.Stat(path); err == nil && info.Size() > 0 {
-			continue
-		}
-		if slices.Contains(commitlog.ListedFiles(vfs.OS(), folder), path) { // a running broker changes the list first
-			names = append(names, filepath.Base(path))
-		}
-	}
-	return names
-}
-
 // hasFiles reports whether a folder has files that match one of the patterns.
 func hasFiles(folder string, patterns ...string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
@@ -122,22 +106,22 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 	cleaned, starts := readCheckpoint(dir, cleanedName), readCheckpoint(dir, startsName)
 	clean := hasFiles(dir, ".kafka_cleanshutdown")
 	tiering := findTiering(dir, starts, clean)
+	nextStartOf := previewStarts(dir)
 	var remote []string
 	for _, folder := range slices.Sorted(maps.Keys(logs)) {
 		if denied.within(folder) {
 			continue
 		}
 		log, before := logs[folder], len(found)
-		if _, err := strconv.Atoi(folder[strings.LastIndexByte(folder, '-')+1:]); err == nil { // not -delete, -future or -stray
-			switch from, next := commitlog.LostBeginning(vfs.OS(), folder, cluster.Offset(starts[folder])); {
-			case from >= next:
-			case tiering(folder):
-				remote = append(remote, filepath.Base(folder))
-			default:
-				found.add(Critical, fmt.Sprintf("%s lacks the offsets %d to %d: its first segments are missing.", folder, from, next-1),
-					"If other brokers have the partition, move this folder away before you start the broker: it copies the records "+
-						"from them. Otherwise they may delete their copies when it leads.")
-			}
+		start := nextStartOf(folder)
+		switch lost, isLost := start.folder.LostBeginning(); {
+		case !isLost:
+		case tiering(folder):
+			remote = append(remote, filepath.Base(folder))
+		default:
+			found.add(Critical, fmt.Sprintf("%s lacks the offsets %d to %d: its first segments are missing.", folder, lost.First, lost.Next-1),
+				"If other brokers have the partition, move this folder away before you start the broker: it copies the records "+
+					"from them. Otherwise they may delete their copies when it leads.")
 		}
 		for _, hole := range log.holes {
 			lacks := fmt.Sprintf("%s lacks the offsets %d to %d", folder, hole[0], hole[1]-1)
@@ -150,9 +134,17 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 				found.add(Warning, lacks+". Unless the topic is or was compacted, a segment is missing.", lostFilesRemedy+" "+gapRemedy)
 			}
 		}
-		if missing := missingListed(folder); len(missing) > 0 && len(found) == before {
+		missing := start.missingListed()
+		if len(missing) > 0 && ran { // a running broker may have added a segment since its folder was listed
+			still := nextStartOf(folder).missingListed()
+			missing = slices.DeleteFunc(missing, func(name string) bool { return !slices.Contains(still, name) })
+		}
+		if len(missing) > 0 && len(found) == before {
 			found.add(Critical, fmt.Sprintf("%s lacks segments that its list names: %s.", folder, admin.Some(missing)),
 				"Start the broker, or restart it: it copies them from other replicas, or reads them from tiered storage. "+gapRemedy)
+		}
+		if !ran { // a running broker changes its files between two reads
+			found = append(found, start.checkPlan()...)
 		}
 	}
 	for _, folder := range slices.Sorted(maps.Keys(flushed)) {
@@ -178,10 +170,6 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 		found.add(Note, "The first records of these partitions seem to be in tiered storage, and are not checked: "+admin.Some(remote)+".",
 			"Nothing to do if their topics have remote.storage.enable=true. Otherwise their first segments are missing. "+lostFilesRemedy)
 	}
-	kept, _ := filepath.Glob(filepath.Join(escapeGlob(dir), "*-stray", "truncated-*"))
-	for _, path := range kept {
-		found.add(Note, path+" has records that their partition has lost. Its replica has moved away.",
-			sendAgain+", then delete the folder.")
-	}
+	found = append(found, checkKeptAside(dir)...)
 	return found.limited()
 }

@@ -174,7 +174,7 @@ func checkTruncations(s *admin.ClusterState) Findings {
 	}
 	if len(uncommitted) > 0 {
 		// A replica learns late what is committed, so after a loss it cannot exclude acks=all either.
-		found.add(Note, "Replicas have removed records that a new leader did not have: "+admin.Some(uncommitted)+".",
+		found.add(Note, "Replicas have removed records that a new leader did not have, or that a start could not use: "+admin.Some(uncommitted)+".",
 			"Whether any was acknowledged is not known. If their producers use acks=1 or 0, they may be lost. "+
 				"Producers with acks=all send them again, unless the election has lost acknowledged records or was not recorded.").Kind = RecordsLost
 	}

@@ -118,6 +118,27 @@ func (d *Directory) read() error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
+	if err := d.readCheckpoints(d.setAside); err != nil {
+		return err
+	}
+	if err := d.list(); err != nil {
+		return err
+	}
+	d.forgetAbsentLogs()
+	if _, err := d.FS.Stat(d.HighWatermarks.path); !d.hasMeta && errors.Is(err, fs.ErrNotExist) {
+		return d.removeEmptiedFolders()
+	}
+	return nil
+}
+
+// Inspect reads the checkpoints and the mark of a directory that is not open. The result is only for reading these.
+func Inspect(fsys vfs.FS, path string) (*Directory, error) {
+	d := &Directory{Path: path, FS: fsys}
+	return d, d.readCheckpoints(func(string, error) error { return nil })
+}
+
+// readCheckpoints reads them, and the mark of a clean shutdown. A damaged one counts as empty.
+func (d *Directory) readCheckpoints(onDamage func(path string, damage error) error) error {
 	for _, checkpoint := range []struct {
 		of   *OffsetCheckpoint
 		name string
@@ -126,11 +147,8 @@ func (d *Directory) read() error {
 		path := filepath.Join(d.Path, checkpoint.name)
 		offsets, err := readOffsets(d.FS, path)
 		if errors.Is(err, errDamaged) {
-			// All are derived: without them more is recovered and cleaned, and a follower learns
-			// the rest from its leader.
-			d.Logger.Error("checkpoint damaged; setting it aside and recovering all logs without it", "path", path, "error", err)
-			d.onDamage()
-			offsets, err = offsetsByPartition{}, d.FS.Rename(path, path+damagedSuffix)
+			offsets = offsetsByPartition{}
+			err = onDamage(path, err)
 		}
 		if err != nil {
 			return err
@@ -140,14 +158,15 @@ func (d *Directory) read() error {
 	}
 	_, missing := d.FS.Stat(filepath.Join(d.Path, cleanShutdownName))
 	d.CleanShutdown = missing == nil
-	if err := d.list(); err != nil {
-		return err
-	}
-	d.forgetAbsentLogs()
-	if _, err := d.FS.Stat(d.HighWatermarks.path); !d.hasMeta && errors.Is(err, fs.ErrNotExist) {
-		return d.removeEmptiedFolders()
-	}
 	return nil
+}
+
+// setAside renames a damaged checkpoint. All are derived: without them more is recovered and cleaned, and a follower learns
+// the rest from its leader.
+func (d *Directory) setAside(path string, damage error) error {
+	d.Logger.Error("checkpoint damaged; setting it aside and recovering all logs without it", "path", path, "error", damage)
+	d.onDamage()
+	return d.FS.Rename(path, path+damagedSuffix)
 }
 
 // forgetAbsentLogs removes the offsets that a process leaves in the checkpoints if it dies soon after a deletion.

@@ -69,6 +69,12 @@ func parseDirName(name string) (cluster.TopicPartition, dirKind) {
 	return cluster.TopicPartition{Topic: name[:dash], Partition: int32(partition)}, dirPartition
 }
 
+// ParsePartition returns the partition whose log is in a folder of this name.
+func ParsePartition(name string) (tp cluster.TopicPartition, ok bool) {
+	tp, kind := parseDirName(name)
+	return tp, kind == dirPartition
+}
+
 // ParseStray returns the partition in the name of a folder that ends with StraySuffix.
 func ParseStray(name string) (tp cluster.TopicPartition, ok bool) {
 	if !strings.HasSuffix(name, StraySuffix) {

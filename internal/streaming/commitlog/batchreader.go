@@ -1,0 +1,135 @@
+package commitlog
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+
+	"understudy/internal/streaming/record"
+)
+
+// batchReader reads and checks whole batches of a segment in sequence, through a buffer of
+// fixed size: it must not allocate by a damaged length.
+type batchReader struct {
+	file   io.ReaderAt
+	path   func() string
+	limit  int64
+	buffer []byte
+	start  int64 // position of the buffer's content
+	filled int
+}
+
+// newBatchReader returns a reader of the segment's first bytes, and the function that ends its use.
+func (s *segment) newBatchReader(limit int64) (*batchReader, func(), error) {
+	file, err := s.files.acquire(&s.log)
+	if err != nil {
+		return nil, nil, err
+	}
+	buffer := recoveryBuffers.Get().(*[]byte)
+	release := func() {
+		recoveryBuffers.Put(buffer)
+		s.files.release(&s.log)
+	}
+	return &batchReader{file: file, path: s.log.path, limit: limit, buffer: *buffer}, release, nil
+}
+
+var errLegacyFormat = errors.New("it holds messages of format 0 or 1 that were not converted: " +
+	"stop the broker, delete the partition's leader-epoch-checkpoint, and start the broker again; if that does not help, keep the partition on a broker of version 3.x")
+
+func (r *batchReader) corrupt(position int64, cause error) error {
+	return &CorruptionError{Path: r.path(), Position: position, Cause: cause}
+}
+
+// window returns n bytes at a position; n is at most the buffer's size.
+func (r *batchReader) window(position int64, n int) ([]byte, error) {
+	if position < r.start || position+int64(n) > r.start+int64(r.filled) {
+		got, err := r.file.ReadAt(r.buffer[:min(int64(len(r.buffer)), r.limit-position)], position)
+		if got < n {
+			if err == nil || errors.Is(err, io.EOF) {
+				return nil, r.corrupt(position, errTorn)
+			}
+			return nil, fmt.Errorf("read %s: %w", r.path(), err)
+		}
+		r.start, r.filled = position, got
+	}
+	return r.buffer[position-r.start:][:n], nil
+}
+
+// check returns the header of a batch whose checksum and structure are right.
+func (r *batchReader) check(position int64) (header record.Batch, size int64, err error) {
+	if position+record.HeaderSize > r.limit {
+		return nil, 0, r.corrupt(position, errTorn)
+	}
+	data, err := r.window(position, record.HeaderSize)
+	if err != nil {
+		return nil, 0, err
+	}
+	total, err := record.PeekSize(data)
+	if err != nil {
+		return nil, 0, r.corrupt(position, err)
+	}
+	if int64(total) > r.limit-position {
+		return nil, 0, r.corrupt(position, errTorn)
+	}
+	header = record.Batch(data)
+	if magic := header.Magic(); magic != record.CurrentMagic {
+		return nil, 0, r.corrupt(position, r.unknownMagic(position, total, magic))
+	}
+	if total < record.HeaderSize {
+		return nil, 0, r.corrupt(position, fmt.Errorf("batch length %d", total))
+	}
+	if err := header.CheckHeader(); err != nil {
+		return nil, 0, r.corrupt(position, err)
+	}
+	stated := header.CRC()
+	const crcFrom = 21 // attributes on
+	computed, err := r.checksum(crc32.MakeTable(crc32.Castagnoli), position+crcFrom, int64(total)-crcFrom)
+	if err != nil {
+		return nil, 0, err
+	}
+	if computed != stated {
+		return nil, 0, r.corrupt(position, fmt.Errorf("computed checksum %#x, but the header has %#x", computed, stated))
+	}
+	if data, err = r.window(position, record.HeaderSize); err != nil {
+		return nil, 0, err
+	}
+	return record.Batch(data), int64(total), nil
+}
+
+func (r *batchReader) checksum(table *crc32.Table, position, length int64) (uint32, error) {
+	sum := uint32(0)
+	for length > 0 {
+		n := int(min(length, int64(len(r.buffer))))
+		if within := r.start + int64(r.filled) - position; position >= r.start && within > 0 {
+			n = int(min(length, within)) // the bytes that are in the buffer already
+		}
+		data, err := r.window(position, n)
+		if err != nil {
+			return 0, err
+		}
+		sum = crc32.Update(sum, table, data)
+		position += int64(n)
+		length -= int64(n)
+	}
+	return sum, nil
+}
+
+// unknownMagic distinguishes an old message, whose own checksum is right, from garbage. An old
+// message is a client's data and must not be cut off.
+func (r *batchReader) unknownMagic(position int64, total int, magic int8) error {
+	const legacyCRCAt, legacyMagicAt = 12, 16
+	if magic == 0 || magic == 1 {
+		head, err := r.window(position, record.HeaderSize)
+		if err != nil {
+			return err
+		}
+		stated := binary.BigEndian.Uint32(head[legacyCRCAt:])
+		computed, err := r.checksum(crc32.IEEETable, position+legacyMagicAt, int64(total)-legacyMagicAt)
+		if err == nil && computed == stated {
+			return errLegacyFormat
+		}
+	}
+	return fmt.Errorf("magic %d is unknown", magic)
+}

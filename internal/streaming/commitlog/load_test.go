@@ -1,0 +1,108 @@
+package commitlog
+
+import (
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"understudy/internal/checks/must"
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/record"
+)
+
+// internal/checks/folders enumerates what can happen to a folder while its broker is down. These tests are about the rest.
+
+// tornFollower returns the disk of a follower of a compacted log after a power loss, before any periodic checkpoint. The first
+// segment has lost the batch at offset 5. The second one has reached the disk, with the offsets 6 and 7.
+func tornFollower(t *testing.T) *vfs.Mem {
+	disk, config := vfs.NewMem(), DefaultLogConfig()
+	size := int64(len(batchOf(t, record.DefaultOptions(), 1, "v0")))
+	config.SegmentBytes = 4 * size
+	l := openLog(t, steppedCleaner(t, disk, newClock(1)), config)
+	copyBatches(t, l, 1, 0, 2, 3, 5)
+	copyBatches(t, l, 1, 6, 7)
+	disk = disk.Clone()
+	first := l.location.filePath(offsetName(0, logSuffix))
+	must.NoError(t, vfs.WriteFile(disk, first, content(t, disk, first)[:3*size], true))
+	return disk
+}
+
+func TestAPowerLossLeavesNoGapInACompactedLog(t *testing.T) {
+	disk := tornFollower(t)
+	second := content(t, disk, testDir+"/songs-0/"+offsetName(6, logSuffix))
+	l := reopened(t, disk)
+	aside := l.Truncations()
+	if l.EndOffset() != 4 || len(aside) != 1 || aside[0].From != 6 || aside[0].End != 8 {
+		t.Fatalf("the log ends at %d, and has kept aside %+v", l.EndOffset(), aside)
+	}
+	if !slices.Equal(content(t, disk, aside[0].Path+"/"+offsetName(6, logSuffix)), second) {
+		t.Error("the folder has other bytes than the segment had")
+	}
+}
+
+func TestAFullDiskDoesNotStopTheStartAfterAPowerLoss(t *testing.T) {
+	disk := vfs.WithFaults(tornFollower(t), func(op vfs.Operation, path string) error {
+		if op == vfs.OpMkdir && strings.Contains(path, "truncated-") {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	if l := openManager(t, testConfig(disk, testDir)).Get(testPartition); l == nil || l.EndOffset() != 4 {
+		t.Error("the log is not there, or has a gap")
+	}
+}
+
+func TestACleanStartReadsNoSegment(t *testing.T) {
+	disk := vfs.NewMem()
+	m, l := listedLog(t, disk)
+	closed, err := cleanableSegments(l)
+	must.NoError(t, err)
+	must.NoError(t, replaceSegments(l, closed[1:2], func(record.Batch) bool { return false })) // the list has no empty segment
+	keyed(t, l, someTime, "last", "v")
+	must.NoError(t, m.Close(true))
+	metered := &meteredFS{FS: disk}
+	if l = steppedCleaner(t, metered, newClock(someTime)).Get(testPartition); metered.reads.Load() > 0 || !l.StoppedCleanly() {
+		t.Errorf("%d reads; stopped cleanly: %v", metered.reads.Load(), l.StoppedCleanly())
+	}
+}
+
+// The mark of a clean stop is the directory's, and says nothing of a folder that comes from a broker that was killed.
+func TestAForeignFolderIsRecoveredAfterACleanStop(t *testing.T) {
+	killed := vfs.NewMem()
+	l := openLog(t, steppedCleaner(t, killed, newClock(1)), DefaultLogConfig())
+	want := copyBatches(t, l, 1, 0, 1, 2)
+	want = append(want, copyBatches(t, l, 2, 3)...)
+	disk := killed.Clone()
+	must.NoError(t, vfs.WriteFile(disk, testDir+"/"+cleanShutdownName, nil, true))
+	l = reopened(t, disk)
+	if got := readValues(t, l, 0, l.EndOffset(), 1000); !slices.Equal(got, want) || l.StoppedCleanly() || l.ProvenOffset() != 0 {
+		t.Errorf("it serves %v; stopped cleanly: %v; proven below %d", got, l.StoppedCleanly(), l.ProvenOffset())
+	}
+}
+
+// The folder was replaced by an older copy, which ends before the records that were deleted since.
+func TestSegmentsBeforeTheStartAreKeptAside(t *testing.T) {
+	disk, _ := damageLog(t)
+	segments, _ := filesOf(t, disk, logSuffix)
+	for _, name := range []string{logStartName, highWatermarkName} {
+		must.NoError(t, vfs.WriteFile(disk, testDir+"/"+name, []byte("0\n1\nsongs 0 4000\n"), true))
+	}
+	l := reopened(t, disk)
+	aside := l.Truncations()
+	if l.StartOffset() != 4000 || l.EndOffset() != 4000 || len(aside) != 1 {
+		t.Fatalf("the log has the offsets %d to %d, and has kept aside %+v", l.StartOffset(), l.EndOffset(), aside)
+	}
+	if files, err := disk.List(aside[0].Path); err != nil || len(files) != len(segments) {
+		t.Errorf("%d of %d segments are kept: %v", len(files), len(segments), err)
+	}
+}
+
+// A kill has kept the new leader epochs and the high watermark, but not the new log start: the disk was full.
+func TestALogStartThatMovesBackHasItsEpochs(t *testing.T) {
+	_, disk := electedOften(t, 3)
+	must.NoError(t, vfs.WriteFile(disk, testDir+"/songs-0/"+epochCheckpointName, encodeEpochs([]epochEntry{{4, 250}}), true))
+	if epoch := reopened(t, disk).EpochForOffset(150); epoch != 2 {
+		t.Errorf("offset 150 is of epoch %d", epoch)
+	}
+}
