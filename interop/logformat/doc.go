@@ -1,3 +1,3 @@
-// Package logformat checks the files of partition logs with Apache Kafka's own reader,
-// kafka-dump-log: every record, index entry and producer snapshot.
+// Package logformat checks the files of partition logs with Apache Kafka: its kafka-dump-log reads every record, index entry
+// and producer snapshot, and its broker starts with the same damaged folders as ours.
 package logformat
