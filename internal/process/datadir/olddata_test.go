@@ -29,7 +29,7 @@ import (
 // consumer group that has read them, and a znode.
 func TestOldDataOpens(t *testing.T) {
 	longtest.Slow(t)
-	for _, commit := range []string{"ad0ddc0", "3930dbd", "4055ab9a", "8dcbe748", "9ca84c3e", "83799751"} {
+	for _, commit := range []string{"ad0ddc0", "3930dbd", "4055ab9a", "8dcbe748", "9ca84c3e", "83799751", "25c90544"} {
 		t.Run(commit, func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, commit, "start", dir)
@@ -59,6 +59,30 @@ func TestOldDataOpens(t *testing.T) {
 				t.Errorf("the znode has %q, %v", result.Data, result.Err)
 			}
 		})
+	}
+}
+
+// TestOldCompactedLogOpensOnANewDisk moves a folder with the keys 0 to 19, and with gaps between its segments.
+func TestOldCompactedLogOpensOnANewDisk(t *testing.T) {
+	longtest.Slow(t)
+	dir := t.TempDir()
+	unpack(t, "25c90544", "start", dir)
+	t.Chdir(dir)
+	must.NoError(t, os.Mkdir("new", 0o755))
+	must.NoError(t, os.Rename("broker-1/log/compacted-0", "new/compacted-0"))
+	must.NoError(t, os.Remove("last-start.json")) // it refuses other log.dirs
+	cluster := start(t, understudy.Config{Data: ".", Properties: map[string]string{"log.dirs": "broker-1/log,new", "log.retention.ms": "-1"}})
+	consumer := client(t, kgo.SeedBrokers(cluster.Kafka()...), kgo.ConsumeTopics("compacted"))
+	last, err := consumer.ProduceSync(t.Context(), &kgo.Record{Topic: "compacted", Key: []byte("last")}).First()
+	must.NoError(t, err)
+	keys := map[string]bool{}
+	for !keys["last"] {
+		fetches := consumer.PollFetches(t.Context())
+		must.NoError(t, fetches.Err())
+		fetches.EachRecord(func(r *kgo.Record) { keys[string(r.Key)] = true })
+	}
+	if len(keys) != 22 || last.Offset != 40 { // with "busy" and "last"
+		t.Errorf("the next offset is %d, and the keys are %v", last.Offset, keys)
 	}
 }
 
