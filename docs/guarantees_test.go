@@ -24,7 +24,7 @@ var guaranteeChecks = map[string][]string{
 	"brokers fail on either side":         {"copy-differs", "lag-understated"},
 	"the source loses records or a topic": {"history-mixed", "copy-deleted", "deletion-missed", "TestStandbyKeepsWhatItsSourceLoses"},
 	"a switch, also one that is killed":   {"switch-loses", "switch-doubles", "switch-tears", "both-writable"},
-	"the source is lost":                  {"failover-misses", "failover-commits", "cut-wrong", "TestFailoverContinuesLogsAndGroupsAtTheCut"},
+	"the source is lost":                  {"failover-misses", "failover-tears", "failover-commits", "cut-wrong", "TestFailoverContinuesLogsAndGroupsAtTheCut"},
 }
 
 func TestEveryGuaranteeIsChecked(t *testing.T) {

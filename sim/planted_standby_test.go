@@ -54,6 +54,12 @@ var standbyBugs = []mutant.Bug{
 		Because: "a failover loses records from before the time that it announces",
 	},
 	{
+		Name:    "a failover's time ignores the commits that wait for markers",
+		Edits:   expr("internal/streaming/standby/takeover.go", "known.Commits", "known.Commits[:0]"),
+		Proves:  []string{"failover-tears"},
+		Because: "it aborts a transaction that was committed before the time that it announces",
+	},
+	{
 		Name:    "a copy continues after a difference",
 		Edits:   when(inPlan+"copy.go", `compared.Difference != ""`, "false"),
 		Proves:  []string{"history-mixed"},

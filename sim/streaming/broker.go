@@ -375,6 +375,9 @@ func clientIDOf(client node) string { return fmt.Sprintf("client-%d", client) }
 
 // serveOn is serve for a request that comes on a connection whose number matters.
 func (b *broker) serveOn(connection uint64, request kmsg.Request, clientID string, done func(kmsg.Response, error)) {
+	if b.w.sites != nil && b.w.sites.losesMarkers(b.w, request) {
+		return
+	}
 	if b.waitsForDisk(request, func() { b.serveOn(connection, request, clientID, done) }) {
 		return
 	}

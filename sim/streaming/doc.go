@@ -205,6 +205,7 @@
 //	switch-doubles         ... and stores none of them again
 //	switch-tears           ... and each transaction has one outcome: the one that its producer was told
 //	failover-misses        after a failover, the standby has all records from before the announced time
+//	failover-tears         ... and aborts no transaction that was committed before it
 //	failover-hangs         ... and opens without an open transaction
 //	failover-commits       ... and commits no transaction that has begun at the source
 //	cut-wrong              ... and each log continues at the end of its copy, which the failover names

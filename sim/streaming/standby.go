@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	streaming "understudy/internal/streaming/broker"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
@@ -21,7 +23,7 @@ import (
 //
 // Both have the faults of processes, sessions and networks, and lose their power if they have flush.messages=1. The link
 // between them is cut. The source loses the tail of a log, deletes records, compacts, and has a topic that is created
-// again. It throttles the standby, and hides topics and their settings from it.
+// again. It throttles the standby, and hides topics and their settings from it. Its markers come late.
 // The operator's commands time out, are killed at any moment, and are repeated or cancelled.
 //
 // The source is understudy, or is made to look foreign (standby_source.go). The clients are producers, with and without
@@ -46,7 +48,8 @@ type sites struct {
 	copyTruth
 	operator
 	withheld
-	busy int // clients that have not finished
+	unmarkedUntil time.Duration // the source commits transactions, and its markers do not arrive
+	busy          int           // clients that have not finished
 }
 
 type sitesConfig struct {
@@ -100,6 +103,9 @@ var siteFaults = engine.Faults[*sites]{
 		}
 	}},
 	{Kind: "undescribed", Every: 8 * time.Second, Longest: 4 * time.Second, Do: func(s *sites, a engine.Action) { s.undescribedUntil = s.Now() + a.For }},
+	{Kind: "markers", Every: 8 * time.Second, Longest: 4 * time.Second, Do: func(s *sites, a engine.Action) {
+		s.unmarkedUntil = max(s.unmarkedUntil, s.Now()+a.For)
+	}},
 	// The operator's command Other. With Flag it is killed after For, and otherwise that is its timeout.
 	{Kind: "command", Do: func(s *sites, a engine.Action) { s.command(a) }},
 }
@@ -144,6 +150,9 @@ func drawSites(seed uint64, scale float64) (c sitesConfig, all []engine.Action) 
 	if c.deleteRetention == 0 && rng.IntN(2) == 0 { // the standby also reads from the source's store
 		c.ofSource.drawTier(rng)
 		c.ofSource.tier.totalMs, c.ofSource.tier.totalBytes = -1, -1
+	}
+	if c.failsOver && rng.IntN(2) == 0 {
+		all = append(all, engine.Action{At: between(2*time.Second, 4*time.Second), Kind: "markers", For: duration})
 	}
 	return c, append(all, siteFaults.Regular(seed, 2*time.Second, duration)...)
 }
@@ -269,6 +278,10 @@ func (s *sites) separate(d time.Duration) {
 		cuts = append(cuts, [2]node{standbyNode, node(b.id)}, [2]node{node(b.id), standbyNode})
 	}
 	s.source.cut(cuts, d)
+}
+
+func (s *sites) losesMarkers(w *world, request kmsg.Request) bool {
+	return w == s.source && s.Now() < s.unmarkedUntil && request.Key() == kmsg.WriteTxnMarkers.Int16()
 }
 
 // mayChangeSource is false while administrators are fenced, too.

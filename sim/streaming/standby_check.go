@@ -303,7 +303,8 @@ func (s *sites) refused(tp cluster.TopicPartition, names []string, err error) {
 }
 
 func (s *sites) told(x *deal, by *world, outcome fate) {
-	if x.told = outcome; by == x.begunAt {
+	x.told, x.toldAt = outcome, s.Now()
+	if by == x.begunAt {
 		return
 	}
 	if s.Counts["transactions continued"]++; s.state.Loss != nil && outcome == committed {
@@ -353,6 +354,9 @@ func (s *sites) final() {
 			s.checkSwitched(tp, h, copied, own, end)
 		} else {
 			s.checkFailedOver(tp, h, copied, end)
+			if tp.Topic == transactional {
+				s.checkTorn(tp, h.records[:min(end, len(h.records))])
+			}
 		}
 		if tp.Topic == transactional && s.switched() {
 			wanted := replay(slices.Concat(h.records[:min(end, len(h.records))], own), outcomes)
@@ -398,6 +402,29 @@ func (s *sites) checkFailedOver(tp cluster.TopicPartition, h *history, copied []
 	}
 }
 
+// checkTorn looks for acknowledged commits that the failover has aborted in a partition. It takes the source's records up to
+// the cut, because the standby's compaction removes aborted ones.
+func (s *sites) checkTorn(tp cluster.TopicPartition, copied []stored) {
+	open := map[int64]string{} // the transaction of each producer's last copied record
+	for _, r := range copied {
+		open[r.producer] = r.name // a marker has none
+	}
+	for _, x := range s.deals {
+		if x.told != committed || x.begunAt != s.source || !slices.Contains(slices.Collect(maps.Values(open)), x.name) {
+			continue
+		}
+		s.Counts["commits torn"]++
+		if x.toldAt < s.trueTime(s.state.Loss.CompleteMs) {
+			s.Fail("failover-tears", "%s is aborted in %v, and was committed at %v, before the announced time, %d", x.name, tp, x.toldAt, s.state.Loss.CompleteMs)
+		}
+	}
+}
+
+// trueTime returns the earliest time of the run at which a clock of the standby can show timeMs.
+func (s *sites) trueTime(timeMs int64) time.Duration {
+	return s.Now() + time.UnixMilli(timeMs).Sub(s.clock()) - s.skew(s.standby) - clockError
+}
+
 // checkStatus checks the times before which the standby claims to have all records.
 func (s *sites) checkStatus(status *plan.Status) {
 	for _, p := range s.source.check.parts {
@@ -416,7 +443,7 @@ func (s *sites) checkStatus(status *plan.Status) {
 
 // endBefore returns where a partition of the source had ended before a time, or 0 if that record may be deleted.
 func (s *sites) endBefore(tp cluster.TopicPartition, timeMs int64) (end int) {
-	h, before := s.current(tp), s.Now()+time.UnixMilli(timeMs).Sub(s.clock())-s.skew(s.standby)-clockError
+	h, before := s.current(tp), s.trueTime(timeMs)
 	for _, e := range h.ends {
 		if e.at < before {
 			end = e.end

@@ -32,6 +32,7 @@ type deal struct {
 	records int    // that were acknowledged
 	begunAt *world // nil: nowhere
 	told    fate
+	toldAt  time.Duration
 }
 
 func (s *sites) startClients() {

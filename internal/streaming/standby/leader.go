@@ -73,21 +73,23 @@ func (c *copier) suspects(within time.Duration) (found []plan.Transaction) {
 	return found
 }
 
-// names returns the transactional ids of those producers that this broker's partitions know.
-func (c *copier) names(producers []int64) (found []plan.Transaction, err error) {
+// lookUp adds what this broker's partitions of __transaction_state know of some producers.
+func (c *copier) lookUp(order *plan.Order, answer *plan.Answer) (err error) {
 	c.eachLed(func(r *replica, _ cluster.LeaderEpoch) {
 		if r.tp.Topic != cluster.TransactionsTopic {
 			return
 		}
-		stored, failure := r.readAll()
-		err = errors.Join(err, failure)
+		stored, commits := newReading(), plan.NewCommits(r.tp.Partition, order.Aborted)
+		stored.transactions.Observe = commits.Record
+		err = errors.Join(err, r.readOn(stored, r.log.EndOffset(), time.Time{}))
+		answer.Commits = append(answer.Commits, commits.Within(order.WithinMs)...)
 		for _, id := range stored.transactions.IDs() {
-			if producer := stored.transactions.ProducerID(id); slices.Contains(producers, producer) {
-				found = append(found, plan.Transaction{ID: id, ProducerID: producer})
+			if producer := stored.transactions.ProducerID(id); slices.Contains(order.Producers, producer) {
+				answer.Transactions = append(answer.Transactions, plan.Transaction{ID: id, ProducerID: producer})
 			}
 		}
 	})
-	return found, err
+	return err
 }
 
 // seal appends what the logs lack after a failover.

@@ -34,6 +34,7 @@ type manager struct {
 	listed   *source.View // the last one that has hidden no topic; each of its topics has a note
 	notes    map[string]*plan.Note
 	complete map[string]plan.Proof // of the last status
+	timeline plan.Timeline         // outlasts the beginning of a failover
 	problems [areas][]string
 	last     *plan.Status
 }
@@ -68,6 +69,9 @@ func (m *manager) run(ctx context.Context) {
 				m.last, m.listed, m.notes = nil, nil, nil
 				clear(m.complete)
 			})
+		}
+		if !m.Controls() {
+			m.locked(func() { m.timeline = nil })
 		}
 		background.Sleep(ctx, m.runner, background.Rest(restFactor, m.runner.Now().Sub(began)))
 	}
@@ -328,6 +332,12 @@ func (m *manager) summarise(ctx context.Context) (*plan.Status, *plan.Survey, er
 	clear(m.complete)
 	for _, t := range status.Topics {
 		m.complete[t.Name] = t.Proof()
+		if t.Name == cluster.TransactionsTopic {
+			if t.Refuted || t.CompleteMs == 0 { // a new copy may have other records at these offsets
+				m.timeline = nil
+			}
+			m.timeline = m.timeline.With(t.Proof())
+		}
 	}
 	if failure := m.failure.Load(); failure != nil {
 		status.Problems = append(status.Problems, fmt.Sprintf("The source does not answer: %v.", *failure))

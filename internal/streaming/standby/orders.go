@@ -99,7 +99,7 @@ func (t *term) perform(ctx context.Context, state *stored, order *plan.Order, an
 	case plan.Suspects:
 		answer.Transactions = t.copier.suspects(time.Duration(min(order.WithinMs, 1<<40)) * time.Millisecond)
 	case plan.Name:
-		answer.Transactions, err = t.copier.names(order.Producers)
+		err = t.copier.lookUp(order, answer)
 	case plan.Inspect:
 		answer.Inspected, err = t.copier.inspect(ctx)
 	case plan.Verify:

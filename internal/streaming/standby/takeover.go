@@ -304,39 +304,68 @@ func (m *manager) checkSurveyed(ctx context.Context, survey *plan.Survey) error 
 }
 
 // listTorn finds the transactions of which a part may be missing. Those with a marker from before the standby was last
-// complete are whole, or still open somewhere.
+// complete are whole, or still open somewhere. It moves the time of the loss before each commit that the failover may tear.
 func (m *manager) listTorn(ctx context.Context, loss *plan.Loss) error {
 	const listedMax, nameMax, slackMs = 5, 200, 1000
 	within := m.runner.Now().UnixMilli() - loss.CompleteMs + slackMs
-	answers, errs := m.askAll(ctx, m.leaders(), reachTimeout, &plan.Order{Action: plan.Suspects, WithinMs: within})
+	suspects, err := m.askOfTransactions(ctx, &plan.Order{Action: plan.Suspects, WithinMs: within}, reachTimeout)
+	if err != nil {
+		return err
+	}
 	byProducer := map[int64]*plan.Transaction{}
-	for i, answer := range answers {
-		if errs[i] != nil || answer.Waiting != "" {
-			return waiting(fmt.Sprintf("the transactions cannot be listed: %v", cmp.Or(errs[i], error(waiting(answer.Waiting)))))
-		}
-		for _, found := range answer.Transactions {
-			x := cmp.Or(byProducer[found.ProducerID], &plan.Transaction{ProducerID: found.ProducerID})
-			x.Open, x.Ended = append(x.Open, found.Open...), append(x.Ended, found.Ended...)
-			x.More += max(len(x.Open)-listedMax, 0) + max(len(x.Ended)-listedMax, 0)
-			x.Open, x.Ended = x.Open[:min(len(x.Open), listedMax)], x.Ended[:min(len(x.Ended), listedMax)]
-			byProducer[found.ProducerID] = x
-		}
+	for _, found := range suspects.Transactions {
+		x := cmp.Or(byProducer[found.ProducerID], &plan.Transaction{ProducerID: found.ProducerID})
+		x.Open, x.Ended = append(x.Open, found.Open...), append(x.Ended, found.Ended...)
+		x.More += max(len(x.Open)-listedMax, 0) + max(len(x.Ended)-listedMax, 0)
+		x.Open, x.Ended = x.Open[:min(len(x.Open), listedMax)], x.Ended[:min(len(x.Ended), listedMax)]
+		byProducer[found.ProducerID] = x
 	}
 	producers := slices.Sorted(maps.Keys(byProducer))
-	loss.Torn, loss.TornCount, producers = nil, len(producers), producers[:min(len(producers), plan.TornMax)]
+	loss.Torn, loss.TornCount = nil, len(producers)
 	if len(producers) == 0 {
 		return nil
 	}
-	answers, _ = m.askAll(ctx, m.leaders(), reachTimeout, &plan.Order{Action: plan.Name, Producers: producers}) // a name is only a help
-	for _, answer := range answers {
-		for _, named := range answer.Transactions {
-			if x := byProducer[named.ProducerID]; x != nil {
-				x.ID = named.ID[:min(len(named.ID), nameMax)]
-			}
+	listed := producers[:min(len(producers), plan.TornMax)]
+	aborted := slices.DeleteFunc(slices.Clone(producers), func(id int64) bool { return len(byProducer[id].Open) == 0 })
+	known, err := m.askOfTransactions(ctx, &plan.Order{Action: plan.Name, Producers: listed, Aborted: aborted, WithinMs: within}, orderTimeout)
+	if err != nil {
+		return err
+	}
+	for _, named := range known.Transactions {
+		if x := byProducer[named.ProducerID]; x != nil {
+			x.ID = named.ID[:min(len(named.ID), nameMax)]
 		}
 	}
-	for _, id := range producers {
+	for _, id := range listed {
 		loss.Torn = append(loss.Torn, *byProducer[id])
 	}
+	return m.precede(ctx, loss, known.Commits)
+}
+
+// askOfTransactions joins the answers of all leaders.
+func (m *manager) askOfTransactions(ctx context.Context, order *plan.Order, timeout time.Duration) (all plan.Answer, _ error) {
+	answers, errs := m.askAll(ctx, m.leaders(), timeout, order)
+	for i, answer := range answers {
+		if errs[i] != nil || answer.Waiting != "" {
+			return all, waiting(fmt.Sprintf("the transactions cannot be listed: %v", cmp.Or(errs[i], error(waiting(answer.Waiting)))))
+		}
+		all.Transactions = append(all.Transactions, answer.Transactions...)
+		all.Commits = append(all.Commits, answer.Commits...)
+	}
+	return all, nil
+}
+
+// precede moves the time of a loss before some commits. A new controller has only the proof in the note.
+func (m *manager) precede(ctx context.Context, loss *plan.Loss, commits []plan.Commit) error {
+	notes, err := m.knownNotes(ctx)
+	if err != nil {
+		return waiting(err.Error())
+	}
+	var timeline plan.Timeline
+	m.locked(func() { timeline = slices.Clone(m.timeline) })
+	if note := notes[cluster.TransactionsTopic]; note != nil {
+		timeline = append(timeline, note.Proof)
+	}
+	loss.CompleteMs = timeline.Before(commits, loss.CompleteMs)
 	return nil
 }

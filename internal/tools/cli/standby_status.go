@@ -172,7 +172,7 @@ func (s *standby) verifyPartition(ctx context.Context, tp cluster.TopicPartition
 // showLoss says what a failover gives up, or has given up.
 func (s *standby) showLoss(loss *plan.Loss) {
 	if loss.CompleteMs == 0 {
-		s.say("No copy of all topics was proven complete: records of any age may be missing.")
+		s.say("No copy of all topics was proven complete, with each commit: records of any age may be missing.")
 	} else {
 		s.say("All records from before %s are here. Later ones may be missing.", admin.TimeText(time.UnixMilli(loss.CompleteMs)))
 	}

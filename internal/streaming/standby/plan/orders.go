@@ -39,7 +39,7 @@ const (
 	Reach    Action = "reach"    // whether it can connect to Source with SourceID, and has certificates for Hosts
 	Inspect  Action = "inspect"  // whether its coordinators could read their topics, and would have the source's offsets
 	Suspects Action = "suspects" // the transactions that are open, or have ended within WithinMs
-	Name     Action = "name"     // the transactional ids of Producers
+	Name     Action = "name"     // the transactional ids of Producers, and the commits of Aborted within WithinMs
 )
 
 // Changes are the actions that can change a cluster's role.
@@ -73,6 +73,7 @@ type Order struct {
 	Command   int64                  `json:"command,omitempty"`
 	Replaces  *Lease                 `json:"replaces,omitempty"`
 	Producers []int64                `json:"producers,omitempty"`
+	Aborted   []int64                `json:"aborted,omitempty"` // the producers that have an open transaction
 }
 
 // Answer is the result of an Order.
@@ -91,6 +92,7 @@ type Answer struct {
 	Verified     *Verified         `json:"verified,omitempty"`
 	Partitions   []Partition       `json:"partitions,omitempty"`
 	Transactions []Transaction     `json:"transactions,omitempty"`
+	Commits      []Commit          `json:"commits,omitempty"`
 	Uncertified  []string          `json:"uncertified,omitempty"` // of Order.Hosts
 	Limits       map[string]string `json:"limits,omitempty"`      // after Reach: see BrokerLimits
 }

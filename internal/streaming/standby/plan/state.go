@@ -81,8 +81,9 @@ type Broker struct {
 
 // Loss is what a failover gives up.
 type Loss struct {
-	CompleteMs int64 `json:"complete_ms"` // all records from before this time are here; 0: there is no such time
-	Behind     int64 `json:"behind"`      // the most offsets that a partition is known to lack
+	// CompleteMs is the time before which all records are here, and no commit is torn; 0: there is no such time.
+	CompleteMs int64 `json:"complete_ms"`
+	Behind     int64 `json:"behind"` // the most offsets that a partition is known to lack
 	// Torn has the first TornMax of TornCount transactions that may be visible in only some of their partitions.
 	Torn      []Transaction `json:"torn,omitempty"`
 	TornCount int           `json:"torn_count"`
