@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,7 +28,8 @@ func switchCommand(t *standbyTarget) *cobra.Command {
     understudy standby switch --fence './close-clients-port' --undo './open-clients-port' --redirect './move-addresses'
 
 An understudy source fences itself. Each command runs once, in sh, and must be safe to repeat. If the standby does not open
-within --timeout, or you interrupt, the fence is lifted. If this command is killed, run it again. At a terminal, it asks first.`,
+within --timeout, or you interrupt, it runs --undo, and waits until the source answers. If this command is killed, run it
+again. At a terminal, it asks first.`,
 		RunE: t.do(func(s *standby, ctx context.Context, _ []string) error {
 			ctx, stop := signal.NotifyContext(ctx, tools.StopSignals()...)
 			defer stop()
@@ -43,7 +46,7 @@ within --timeout, or you interrupt, the fence is lifted. If this command is kill
 	cmd.Flags().StringVar(&w.undo, "undo", "", "the command that lifts that fence")
 	cmd.Flags().StringVar(&w.redirect, "redirect", "", "the command that leads clients to the standby, once it is open")
 	cmd.Flags().StringSliceVar(&w.clients, "clients", nil,
-		`the addresses that must not answer after the fence, or "none"; by default those of the source's listeners that neither its brokers nor the standby use`)
+		`the addresses that must not answer after --fence, and must answer after --undo, or "none"; by default those of the source's listeners that neither its brokers nor the standby use`)
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "end a switch that was killed, and run --undo")
 	cmd.Flags().BoolVar(&w.dry, "dry-run", false, "only check, and show the plan")
 	cmd.Flags().BoolVar(&w.yes, "yes", false, "do not ask")
@@ -56,7 +59,8 @@ within --timeout, or you interrupt, the fence is lifted. If this command is kill
 type switching struct {
 	*standby
 	fence, undo, redirect string
-	clients               []string
+	clients               []string // where the fence is tested
+	silent                []string // those of them that did not answer before any fence
 	dry, yes, force       bool
 }
 
@@ -111,7 +115,7 @@ func (w *switching) open(ctx context.Context, selfFence bool) (*plan.Answer, tim
 		return nil, 0, err
 	}
 	began, advance := time.Now(), &plan.Order{Action: plan.Advance, Switch: answer.State.Switch}
-	if err = w.closeSource(ctx); err == nil {
+	if err = w.closeSource(ctx, selfFence); err == nil {
 		began = time.Now()
 		answer, err = w.order(ctx, advance)
 	}
@@ -137,28 +141,49 @@ func (w *switching) prepare(ctx context.Context, resumed bool) (*plan.Review, er
 		return nil, fmt.Errorf("the switch is refused: %s", tools.Printable(slices.Concat(review.Refusals, review.Obstacles)[0]))
 	case len(review.Shortfalls) > 0 && !w.force && !resumed:
 		return nil, fmt.Errorf("the switch is refused without --force: %s", tools.Printable(review.Shortfalls[0]))
-	case review.SelfFence:
-		w.clients = nil
+	case w.fence == "" && review.SelfFence:
 		return review, nil
 	case w.fence == "":
 		return nil, errors.New("the source cannot fence itself: give --fence and --undo")
-	case slices.Equal(w.clients, []string{"none"}):
-		w.clients = nil
-		return review, nil
-	case len(w.clients) == 0:
-		w.clients = review.Clients
-	}
-	if len(w.clients) == 0 {
+	case len(w.clients)+len(review.Clients) == 0 && !review.SelfFence:
 		return nil, errors.New(`the source has no listener only for clients, so the fence cannot be tested: give their addresses with --clients, or "none"`)
 	}
-	open := admin.DialLines(w.clients).Answering()
-	if silent := slices.DeleteFunc(slices.Clone(w.clients), func(a string) bool { return slices.Contains(open, a) }); len(silent) > 0 && !resumed {
-		w.note("WARN: the fence cannot be tested at %s, which does not answer this machine even now", admin.Some(silent))
+	w.chooseClients(&answer.State, review)
+	if !resumed {
+		w.silent = closedOf(w.clients)
+	}
+	if len(w.silent) > 0 {
+		w.note("WARN: the fence cannot be tested at %s, which does not answer this machine even now", tools.Printable(admin.Some(w.silent)))
 	}
 	return review, nil
 }
 
-func (w *switching) closeSource(ctx context.Context) error {
+// chooseClients resolves --clients. A source that fences itself may serve its clients where it serves the standby.
+func (w *switching) chooseClients(state *plan.State, review *plan.Review) {
+	switch {
+	case slices.Equal(w.clients, []string{"none"}):
+		w.clients = nil
+	case len(w.clients) > 0:
+	case len(review.Clients) > 0:
+		w.clients = review.Clients
+	case review.SelfFence && !filepath.IsAbs(state.Source):
+		w.clients = strings.Split(state.Source, ",")
+	}
+}
+
+// closedOf returns the addresses that do not answer.
+func closedOf(addresses []string) []string {
+	return without(addresses, admin.DialLines(addresses).Answering())
+}
+
+func without(addresses, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return slices.Contains(others, a) })
+}
+
+func (w *switching) closeSource(ctx context.Context, selfFence bool) error {
+	if selfFence { // its addresses stay open
+		return w.execute(ctx, "--fence", w.fence, awaitOrEnd)
+	}
 	earlier := admin.DialLines(w.clients)
 	defer earlier.Close()
 	if err := w.execute(ctx, "--fence", w.fence, awaitOrEnd); err != nil {
@@ -185,12 +210,40 @@ func (w *switching) giveUp(ctx context.Context, number int64) (*plan.Answer, err
 	if err := w.execute(ctx, "--undo", w.undo, awaitOrLeave); err != nil {
 		return answer, fmt.Errorf("the standby follows again, but the source may be fenced: %w", err)
 	}
-	if w.undo == "" && !answer.State.SelfFence {
+	switch {
+	case w.undo != "":
+		return answer, w.confirmUndo(ctx)
+	case answer.State.SelfFence:
+		w.note("The source has lifted its own fence, and the standby follows again. If you have added a fence, lift that now.")
+	default:
 		w.note("The standby follows again. If you have fenced the source, lift that now.")
-	} else {
-		w.note("The fence is lifted, and the standby follows again.")
 	}
 	return answer, nil
+}
+
+// confirmUndo waits until the source answers where it should. --undo can succeed, and leave a second copy of a firewall's rule.
+func (w *switching) confirmUndo(ctx context.Context) error {
+	ctx, stop := signal.NotifyContext(ctx, tools.StopSignals()...) // a signal does not end --undo, but it may end this wait
+	defer stop()
+	tested, problem := without(w.clients, w.silent), ""
+	err := w.poll(ctx, 0, func() string {
+		problem = ""
+		if closed := closedOf(tested); len(closed) > 0 {
+			problem = "the source is still closed at " + tools.Printable(admin.Some(closed))
+		}
+		return problem
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("the standby follows again, and --undo has run, but %s. Repair --undo, and run this command with --cancel", problem)
+	case len(tested) == 0:
+		w.note("The standby follows again, and --undo has run. No address shows whether the source is open: check that with a client.")
+	case len(w.silent) > 0:
+		w.note("The standby follows again, and the source answers at %s. Check %s with a client.", tools.Printable(admin.Some(tested)), tools.Printable(admin.Some(w.silent)))
+	default:
+		w.note("The fence is lifted, and the standby follows again.")
+	}
+	return nil
 }
 
 func (w *switching) cancel(ctx context.Context) error {
@@ -201,10 +254,23 @@ func (w *switching) cancel(ctx context.Context) error {
 	case !answer.State.Role.IsStandby() || answer.State.Loss != nil:
 		return answer.State.WrongRole()
 	}
+	if w.undo != "" {
+		w.chooseClients(&answer.State, w.reviewIfPossible(ctx))
+	}
 	if answer, err = w.giveUp(context.WithoutCancel(ctx), answer.State.Switch); err != nil || !w.json {
 		return err
 	}
 	return PrintJSON(w.out, standbyReport{State: answer.State})
+}
+
+// reviewIfPossible asks only once, and only if --clients is missing: clients wait for the end of the fence.
+func (w *switching) reviewIfPossible(ctx context.Context) *plan.Review {
+	if len(w.clients) == 0 {
+		if answer, err := admin.Order(ctx, w.Client, &plan.Order{Action: plan.Check}); err == nil && answer.Review != nil {
+			return answer.Review
+		}
+	}
+	return &plan.Review{}
 }
 
 func (w *switching) conclude(ctx context.Context, state *plan.State, sentence string) error {

@@ -215,6 +215,7 @@ func TestFailedSwitchLiftsItsFence(t *testing.T) {
 	standby.expect("standby switch --fence false --undo true", "The fence is lifted.* error: the switch has failed: the command of --fence has failed")
 	standby.expect("standby status", "^This cluster follows")
 	source.write(source.application(), "orders", "still")
+	standby.expect("standby switch --cancel --undo true", "The fence is lifted.* ok$")
 
 	standby.expect("standby switch --redirect false", "error: this cluster has taken over, but clients may not reach it")
 	standby.expect("standby switch --cancel", "error: this cluster is active")
@@ -223,6 +224,67 @@ func TestFailedSwitchLiftsItsFence(t *testing.T) {
 	source.expect("standby unfence", "both take writes .* error: nothing was changed")
 	source.expect("standby unfence --yes", "This cluster is active.* ok$")
 	source.write(source.application(), "orders", "again")
+}
+
+func TestSwitchCallsNoFenceLiftedWithoutAnAnswer(t *testing.T) {
+	longtest.Slow(t) // it needs sh
+	source, standby, gone := newSite(t, 1), newSite(t, 1), newSite(t, 1)
+	source.topic("orders", 1, []int32{1})
+	standby.follow(source, "")
+	open, closed := source.address(), gone.address()
+	gone.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 1})
+	const failing, neverLifted = "standby switch --fence false --undo true --timeout 2s --clients ", "The fence is lifted"
+	expect := func(line, pattern string) {
+		t.Helper()
+		said := standby.run(t.Context(), line+" -c "+standby.address())
+		if !regexp.MustCompile(pattern).MatchString(said) || strings.Contains(said, neverLifted) {
+			t.Errorf("%s: %s", line, said)
+		}
+	}
+	expect(failing+"none", "No address shows whether the source is open")
+	expect(failing+open+","+closed, "the source answers at "+open+". Check "+closed)
+	expect("standby switch --cancel --undo true --timeout 2s --clients "+closed, "error: .* still closed at "+closed)
+	for switching := false; !switching; { // as by a command that is killed after its fence
+		answer, err := admin.Order(t.Context(), standby.client, &plan.Order{Action: plan.Begin})
+		standby.must(err)
+		switching = answer.State.Switching
+	}
+	expect(failing+open+","+closed, "--fence has failed.* still closed at "+closed)
+}
+
+func TestFailoverNamesATimeBeforeACommitWhoseMarkerWaits(t *testing.T) {
+	longtest.Slow(t)
+	source, standby := newSite(t, 2, "transaction.state.log.replication.factor=2", "transaction.state.log.min.isr=1"), newSite(t, 1)
+	source.topic("debits", 0, []int32{1})
+	source.topic("credits", 0, []int32{1, 2})
+	producer := source.application(kgo.TransactionalID("till"))
+	source.must(producer.BeginTransaction())
+	source.write(producer, "debits", "100")
+	source.write(producer, "credits", "100")
+	source.expect("config set topic/credits min.insync.replicas=2", " ok$")
+	source.await("config show topic/credits", "min.insync.replicas dynamic topic 2")
+	standby.follow(source, "")
+	completeBy := func(at time.Time) {
+		for ; ; standby.must(untilNextPoll(t.Context())) {
+			answer, err := admin.Order(t.Context(), standby.client, &plan.Order{Action: plan.ShowStatus})
+			if err == nil && answer.Status != nil && answer.Status.CompleteMs > at.UnixMilli() {
+				return
+			}
+		}
+	}
+	source.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 2})
+	source.stage.await("kafka-topics --describe --under-min-isr-partitions", "Topic: credits")
+	completeBy(time.Now())
+	source.must(producer.EndTransaction(t.Context(), kgo.TryCommit))
+	committed := time.Now()
+	completeBy(committed.Add(2 * time.Second))
+
+	standby.expect("standby failover --yes", "All records from before .* till .* credits-0 .* ok$")
+	answer, err := admin.Order(t.Context(), standby.client, &plan.Order{Action: plan.ShowState})
+	standby.must(err)
+	if named := time.UnixMilli(answer.State.Loss.CompleteMs); !named.Before(committed) {
+		t.Errorf("it names %v, and tears a commit of %v", named, committed)
+	}
 }
 
 func TestFailoverCommitsNoLostTransaction(t *testing.T) {
