@@ -351,6 +351,10 @@ func TestGroupMaxSize(t *testing.T) {
 	b.stable()
 	b.join(request("c", ""))
 	b.expectJoinError("c", kerr.GroupMaxSizeReached)
+	b.join(request("stranger", "id-stranger"))
+	if r := b.joined("stranger"); r.Err != kerr.GroupMaxSizeReached || r.MemberID != "" {
+		t.Errorf("an unknown member gets %+v", r)
+	}
 	b.join(request("b2", "id-b"))
 	if r := b.joined("b2"); r.Err != nil {
 		t.Fatalf("a member must stay welcome: %+v", r)

@@ -61,7 +61,7 @@ func (g *Group) Join(now time.Time, r *JoinRequest, out *Effects) {
 			g.noteRemoval(m, "group.max.size", out)
 			g.remove(m, now, out) // the group shrinks to its limit
 		}
-		refuse(kerr.GroupMaxSizeReached)
+		out.Reply(r.Token, JoinResult{Err: kerr.GroupMaxSizeReached}) // without the member id, as in Kafka
 	case g.state == Dead:
 		refuse(kerr.CoordinatorNotAvailable)
 	case !g.accepts(r.ProtocolType, r.Protocols):

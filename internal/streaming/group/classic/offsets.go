@@ -19,7 +19,7 @@ func (g *Group) Commit(now time.Time, r *CommitRequest, out *Effects) {
 	g.offsets.Commit(now, r, g.settings.MaxOffsetMetadata, out)
 }
 
-// checkCommit also extends the member's session.
+// checkCommit also extends the session of a member that commits for itself.
 func (g *Group) checkCommit(now time.Time, r *CommitRequest) *kerr.Error {
 	if g.state == Dead {
 		return kerr.CoordinatorNotAvailable
@@ -37,9 +37,10 @@ func (g *Group) checkCommit(now time.Time, r *CommitRequest) *kerr.Error {
 	case r.Producer == nil: // before TxnOffsetCommit version 3, a producer does not name its member
 		return kerr.UnknownMemberID
 	}
-	if m := g.members.byID[r.MemberID]; m != nil {
-		g.extendSession(m, now)
+	if r.Producer != nil {
+		return nil // in every state: REBALANCE_IN_PROGRESS is fatal for Java's producer
 	}
+	g.extendSession(g.members.byID[r.MemberID], now)
 	if g.state == CompletingRebalance {
 		return kerr.RebalanceInProgress
 	}
