@@ -17,10 +17,22 @@ var agingBugs = []mutant.Bug{
 		Proves:  []string{"left-behind"},
 		Because: "a table grows with each topic",
 	},
+	{
+		Name:    "the simulator does not run the check for Kafka 4",
+		Edits:   stmt(inBroker+"upgrade/offsets.go", "runner.Go(k.check.run)", "runner.Loop(k.check.run)"),
+		Proves:  []string{"out-of-sight"},
+		Because: "no census measures what it keeps",
+	},
 }
 
 // leakBugs show that the census also finds entries without a name, files and znodes.
 var leakBugs = []mutant.Bug{
+	{
+		Name:    "a group without a record is never forgotten",
+		Edits:   when(inGroup+"kafka4/simple.go", "len(s.groups[group]) == 0", "false"),
+		Proves:  []string{"left-behind"},
+		Because: "each replica of __consumer_offsets remembers the names of expired groups",
+	},
 	{
 		Name:    "producers never expire",
 		Edits:   when(inLog+"background.go", `due("producers", periods.ProducerExpirationCheck)`, "false"),

@@ -79,7 +79,7 @@ func (l *lifetime) exemptions() []exemption {
 		// As in Kafka, __remote_log_metadata keeps all events. Brokers remember each partition in it.
 		{`^file /logs/__remote_log_metadata-N/N\.(log|index|timeindex)$`, inBytes, 5000 * weeks},
 		{`/remote-catalog\.N$`, inBytes, 300 * weeks},
-		{`^feed\.(shard\.(copies|dropped)|interest\.asked)$`, inEntries, weeks + 2},
+		{`^feed\.shard\.(copies|dropped)$`, inEntries, weeks + 2},
 		{`\.feed\.shards\.copies\.deleted\.`, inNames, 1},
 	}
 }
@@ -124,7 +124,9 @@ func (l *lifetime) census() census {
 		c.noteMemory(w.ensemble.watches)
 		for _, b := range w.brokers {
 			c.noteFolder(b, "/")
-			c.noteMemory(b.serving)
+			if unseen := b.owners.unseen(c.noteMemory(b.serving)); len(unseen) > 0 {
+				l.Fail("out-of-sight", "the census cannot see the loops of %s", strings.Join(unseen, "; "))
+			}
 			c.note("goroutines", inEntries, b.loops.Count())
 			c.note("connections", inEntries, len(slices.DeleteFunc(slices.Clone(b.accepted), func(c *connection) bool {
 				return c.err != nil || c.dialledIn != c.from.incarnation
@@ -172,8 +174,10 @@ func (c census) noteFolder(b *broker, folder string) {
 	c.noteStored("file "+folder, 0, children)
 }
 
-// noteMemory measures the maps, slices and channels that a process can reach through fields.
-func (c census) noteMemory(root any) {
+// noteMemory measures the maps, slices and channels that a process can reach through fields. It returns the names of
+// the structs on its way, and of their packages.
+func (c census) noteMemory(root any) (reached map[string]bool) {
+	reached = map[string]bool{}
 	engine.Walk(root, func(route *engine.Route, v reflect.Value) bool {
 		switch v.Kind() {
 		case reflect.Map, reflect.Slice, reflect.Chan:
@@ -181,6 +185,9 @@ func (c census) noteMemory(root any) {
 				return false
 			}
 			c.note(route.Field, inEntries, v.Len())
+		case reflect.Struct:
+			reached[typeName(v.Type())] = true
+			reached[path.Base(v.Type().PkgPath())] = true
 		case reflect.String:
 			if strings.Contains(v.String(), guest) {
 				c.note(route.String(), inNames, 1)
@@ -189,6 +196,7 @@ func (c census) noteMemory(root any) {
 		owner := v.Type().PkgPath()
 		return !strings.Contains(owner, "/sim/") && !strings.HasSuffix(owner, "/vfs")
 	})
+	return reached
 }
 
 func (l *lifetime) checkSizes(young census) {

@@ -23,6 +23,8 @@ const (
 	regular = "regular"
 	guest   = "guest-"
 	modern  = "-modern" // ends the name of a group with the consumer protocol
+	simple  = "-simple" // of one that only commits offsets
+	piped   = "-piped"  // of one that only gets offsets in transactions
 )
 
 var (
@@ -52,7 +54,9 @@ func (l *lifetime) visit(ctx context.Context) {
 	for _, name := range []string{regular, v.name} {
 		v.insist(func() error { return v.consumeClassic(name) })
 		v.insist(func() error { return v.consume(name + modern) })
+		v.insist(func() error { return v.commitAlone(name + simple) })
 		v.insist(func() error { return v.transact(name) })
+		v.insist(func() error { return v.transact(name + piped) })
 	}
 	l.Counts["visits"]++
 }
@@ -80,7 +84,7 @@ func (v *visit) checkKept() {
 	if !bytes.Contains(batches, []byte(v.name)) {
 		v.Fail("expired-early", "the record of day %d at offset %d is gone on day %d: %v", v.at/day, v.offset, v.Now()/day, err)
 	}
-	for _, name := range []string{regular, regular + modern, v.name, v.name + modern} {
+	for _, name := range []string{regular, regular + modern, regular + simple, v.name, v.name + modern, v.name + simple} {
 		response, err := v.ask(groupsHome, &kmsg.OffsetFetchRequest{Version: 8, Groups: []kmsg.OffsetFetchRequestGroup{{
 			Group: name, MemberEpoch: -1, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: topic, Partitions: []int32{0}}},
 		}}})
@@ -211,6 +215,13 @@ func (v *visit) commit(name, member string, generation int32) step {
 		{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: v.offset, LeaderEpoch: -1}}},
 		{Topic: v.name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{LeaderEpoch: -1}}},
 	}}}
+}
+
+// commitAlone is a consumer that assigns its partitions itself.
+func (v *visit) commitAlone(name string) error {
+	s := v.commit(name, "", -1)
+	_, err := v.ask(s.tp, s.request)
+	return err
 }
 
 func (v *visit) consumeClassic(name string) error {

@@ -83,6 +83,7 @@ type broker struct {
 	opening     bool          // its logs are being opened
 
 	loops   *engine.Coroutines // of the present process
+	owners  *loopOwners        // of those loops
 	logs    *commitlog.Manager
 	serving *streaming.Stepped
 	rep     *replication.Stepped
@@ -342,6 +343,7 @@ func (b *broker) prepare(logs *commitlog.Manager) {
 	b.logs, b.loops = logs, w.Coroutines(b.clock, b.stepAt)
 	b.alter, b.shared, b.pings = map[cluster.BrokerID]*link{}, map[cluster.BrokerID]*link{}, map[cluster.BrokerID]*link{}
 	b.dialling = map[string][]context.CancelFunc{}
+	b.owners = newLoopOwners()
 	b.serving = streaming.NewStepped(b.steppedConfig())
 	b.rep, b.meta = b.serving.Replicas, b.serving.Metadata
 	b.zk, b.session = w.network.link(node(b.id), ensembleNode), 0

@@ -185,6 +185,7 @@
 //	tier-backlog           after the last fault, all segments are copied and leave the disks, and unneeded copies go
 //	expired-early          in Aging, last week's records and offsets exist, whatever one machine's clock has shown
 //	left-behind            ... and a month after the last client, tables, files and znodes are as small as in a new cluster
+//	out-of-sight           ... and each loop of a broker keeps its tables where that census finds them
 //	read, recovery, disk   logs can be opened and read, and are given up only after a fault
 //	identical-state        two machines with the same entries have the same state, also after a snapshot
 //	session-life           no ephemeral znode survives its session, and no process takes the session of one that runs

@@ -24,7 +24,7 @@ const messageMaxBytes = 2000
 
 // steppedConfig has Kafka's settings, with times and sizes that fit a run of some seconds.
 func (b *broker) steppedConfig() streaming.SteppedConfig {
-	w, loops := b.w, b.loops
+	w, loops, owners := b.w, b.loops, b.owners
 	config := streaming.SteppedConfig{
 		Broker: &keys.Broker{
 			ID: b.id, Rack: b.rack, NewClusterID: w.id, InterBrokerListener: "PLAINTEXT",
@@ -45,7 +45,7 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 			Transactions: keys.Transactions{MaxTimeout: time.Minute, Expiration: 7 * 24 * time.Hour, ExpirationInterval: time.Hour, LoadBufferBytes: 500},
 		},
 		Surroundings: streaming.Surroundings{
-			NewRunner: func() background.Runner { return background.NewStepped(b.clock, loops) },
+			NewRunner: func() background.Runner { return countingRunner{background.NewStepped(b.clock, loops), owners} },
 			Network:   peersOf{b}, Ping: peersOf{b}.ping,
 			Reconnect: func(cluster.Endpoint) {}, // simulated connections time out by themselves
 			UUID: func() (uuid [16]byte) {

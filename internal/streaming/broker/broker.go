@@ -85,6 +85,7 @@ type Broker struct {
 	markers      *txn.MarkerWriter
 	txnLeaders   *leaders.Markers
 	verifier     *leaders.Verifier
+	orphans      *leaders.Orphans
 	producerIDs  *producerid.Manager
 	// newProducerID is awaitProducerID, or the simulator's.
 	newProducerID func(done func(int64, error))
@@ -248,7 +249,8 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	b.background.Loop(b.forgetServiceAddress)
 	b.background.Go(b.followStatesWhileUntold)
 	b.background.Go(func(ctx context.Context) { b.clock.Run(ctx, b.zk) })
-	b.background.Go(b.newOrphans().Run)
+	b.orphans = b.newOrphans()
+	b.background.Go(b.orphans.Run)
 	b.background.Go(b.handlers.ForgetDeparted)
 	b.startBalancing()
 	return nil

@@ -53,7 +53,8 @@ type checkedReplica struct {
 
 // CheckOffsets starts an offsetsCheck, which ends with the runner. partitions returns the size of __consumer_offsets.
 func (k *Notes) CheckOffsets(runner background.Runner, logs *commitlog.Manager, partitions func() int32, logger *slog.Logger) {
-	runner.Loop((&offsetsCheck{logs, partitions, runner, logger, k, map[int32]*checkedReplica{}}).run)
+	k.check = &offsetsCheck{logs, partitions, runner, logger, k, map[int32]*checkedReplica{}}
+	runner.Go(k.check.run)
 }
 
 func (c *offsetsCheck) run(ctx context.Context) {
@@ -119,6 +120,7 @@ func (r *checkedReplica) follow(ctx context.Context) bool {
 		r.refused = r.loader.Batch(batch)
 		return r.refused
 	})
+	r.loader.Prune()
 	return err == nil || r.refused != nil
 }
 

@@ -30,6 +30,8 @@ const (
 
 // Notes collects a cluster.Kafka4Report. The zero value is ready.
 type Notes struct {
+	check *offsetsCheck // only its loop uses it
+
 	mu      sync.Mutex
 	sinceMs int64
 	clients map[cluster.OldClient]int64 // without LastMs, which is the value

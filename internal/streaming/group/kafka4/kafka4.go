@@ -2,7 +2,7 @@
 // checks the order of a group's records while it replays them (GroupMetadataManager.replay of 4.2). After one
 // record that it refuses, it serves no group of the partition. Later records do not help; only compaction does.
 //
-// The package is deterministic. It reads batches and keeps the members of groups, but no offsets.
+// The package is deterministic. It reads batches, and keeps the members of groups and the keys of some offsets.
 package kafka4
 
 import (
@@ -31,9 +31,10 @@ func (r *Refusal) Error() string {
 
 // Loader replays a partition from its start. The zero value is ready.
 type Loader struct {
-	// classic says of each classic group whether it has had members. The others, such as one that Kafka makes for
-	// committed offsets, give way to any record of the consumer protocol.
+	// classic says of each classic group with a record whether it has had members. The others give way to any record of
+	// the consumer protocol, as the simple ones do. A group is in only one of these three.
 	classic   map[string]bool
+	simple    simpleGroups
 	consumers map[string]*group
 }
 
@@ -55,27 +56,46 @@ const deletedEpoch = -1
 // Batch takes the next batch. The error is a *Refusal, or says that the batch cannot be read.
 func (l *Loader) Batch(batch record.Batch) error {
 	if batch.Control() {
+		if marker, known, err := batch.Marker(); known && err == nil {
+			l.simple.endTransaction(batch.ProducerID(), marker.Type == record.Commit)
+		}
 		return nil
+	}
+	producer := noTransaction
+	if batch.Transactional() {
+		producer = batch.ProducerID()
 	}
 	for r, err := range batch.Records(decompressedBytesMax) {
 		if err != nil {
 			return fmt.Errorf("batch at offset %d: %w", batch.BaseOffset(), err)
 		}
-		if err := l.Record(r.Offset, r.Key, r.Value); err != nil {
+		if err := l.replay(r.Offset, r.Key, r.Value, producer); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Record takes the next record that is no control record. The error is a *Refusal.
+// Record takes the next record, which is not part of a transaction. The error is a *Refusal.
 func (l *Loader) Record(offset cluster.Offset, rawKey, value []byte) error {
+	return l.replay(offset, rawKey, value, noTransaction)
+}
+
+// Prune forgets the simple groups that have no offsets left. Kafka keeps those until the end of its replay, so a caller that
+// follows a log calls Prune at the log's end.
+func (l *Loader) Prune() { l.simple.prune() }
+
+func (l *Loader) replay(offset cluster.Offset, rawKey, value []byte, producer int64) error {
 	if l.classic == nil {
 		l.classic, l.consumers = map[string]bool{}, map[string]*group{}
 	}
 	if id, isOffset := groupOfOffset(rawKey); isOffset {
-		if _, known := l.classic[string(id)]; !known && value != nil && l.consumers[string(id)] == nil {
-			l.classic[string(id)] = false
+		switch _, known := l.classic[string(id)]; {
+		case known, l.consumers[string(id)] != nil:
+		case value == nil:
+			l.simple.remove(string(id), string(partitionOfOffset(rawKey, id)))
+		default:
+			l.simple.commit(id, partitionOfOffset(rawKey, id), producer)
 		}
 		return nil
 	}
@@ -105,7 +125,11 @@ func groupOfOffset(key []byte) (id []byte, isOffset bool) {
 	return key[4:min(len(key), 4+int(binary.BigEndian.Uint16(key[2:])))], true
 }
 
+// partitionOfOffset returns the rest of the key: the topic and the number.
+func partitionOfOffset(key, id []byte) []byte { return key[4+len(id):] }
+
 func (l *Loader) replayClassic(id string, value []byte) error {
+	delete(l.simple.groups, id)
 	delete(l.consumers, id)
 	delete(l.classic, id)
 	if value == nil {
@@ -124,12 +148,13 @@ func (l *Loader) replayConsumer(key *records.Key, value []byte) (reason string, 
 	switch {
 	case hadMembers:
 		return "is of the consumer protocol, and the classic group has no tombstone before it", nil
-	case g == nil && value == nil && !isClassic:
+	case g == nil && value == nil && !isClassic && l.simple.groups[key.Group] == nil:
 		return "", nil
 	case g == nil:
 		g = &group{members: map[string]*records.CurrentMember{}, targets: map[string]bool{}, epochs: map[partition]int32{}}
 		l.consumers[key.Group] = g
 		delete(l.classic, key.Group)
+		delete(l.simple.groups, key.Group)
 	}
 	if value == nil {
 		if key.Kind == records.ConsumerGroupKey {
