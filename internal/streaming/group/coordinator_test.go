@@ -551,19 +551,22 @@ func TestAPartitionLoadsAfterManyElections(t *testing.T) {
 	})
 }
 
-// A member could not reach a paused coordinator, so that time does not count for its session.
-func TestSessionsAreExtendedByAPause(t *testing.T) {
+// A member could not reach a paused coordinator, so its session goes on. But it may have given up, and then the group must
+// not wait for it.
+func TestSessionsEndShortlyAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := newMemoryLog()
 		c := start(t, log)
 		elect(c, 1)
 		member := join(t, c, "g", "")
 		syncGroup(t, c, "g", member)
-		log.stood.Add(int64(time.Hour))
+		const session = 10 * time.Second
 		for _, step := range []struct {
-			silence time.Duration
+			silence time.Duration // after the pause
 			want    *kerr.Error
-		}{{time.Hour, nil}, {time.Hour, kerr.UnknownMemberID}} {
+		}{{2 * time.Second, nil}, {4 * time.Second, kerr.UnknownMemberID}} {
+			time.Sleep(session - time.Millisecond)
+			log.stood.Add(int64(time.Hour))
 			time.Sleep(step.silence)
 			if code := c.Heartbeat("g", &classic.HeartbeatRequest{MemberID: member.MemberID, Generation: member.Generation}); code != step.want {
 				t.Errorf("%v instead of %v", code, step.want)

@@ -21,13 +21,43 @@ type Machine interface {
 	Wake() time.Time
 	// Tick handles the deadlines that are over. Afterwards Wake is later than now.
 	Tick(now time.Time, out *Effects)
-	// Postpone moves all deadlines by the length of a pause of the process, in which it could not
-	// receive requests.
-	Postpone(d time.Duration)
+	// Postpone moves the deadlines after a pause of the process, in which it could not receive
+	// requests.
+	Postpone(pause Pause)
 	// Abandon answers all waiting requests with an error, because another broker takes over.
 	Abandon(code *kerr.Error, out *Effects)
 	// Over reports whether the machine has ended. The host forgets it once its writes are done.
 	Over() bool
+}
+
+// Pause is a time in which the process has stood still.
+type Pause struct {
+	Length time.Duration
+	End    time.Time
+}
+
+// sessionGrace is how long a member has to show itself after a pause: a heartbeat's usual interval.
+const sessionGrace = 3 * time.Second
+
+// Extend returns a deadline without the time of the pause. The zero time stays.
+func (p Pause) Extend(deadline time.Time) time.Time {
+	if deadline.IsZero() {
+		return deadline
+	}
+	return deadline.Add(p.Length)
+}
+
+// ExtendSession is Extend, but only up to a short time after the pause. A client measures its session,
+// too. When that is over, librdkafka joins as a new member, and the rebalance waits for the old one.
+func (p Pause) ExtendSession(deadline time.Time) time.Time {
+	limit := p.End.Add(sessionGrace)
+	switch extended := p.Extend(deadline); {
+	case deadline.After(limit):
+		return deadline
+	case extended.Before(limit):
+		return extended
+	}
+	return limit
 }
 
 // Token identifies a request for its caller. One Reply returns it.

@@ -9,6 +9,7 @@ import (
 
 	"understudy/internal/streaming/group/offsets"
 	"understudy/internal/streaming/group/records"
+	"understudy/internal/streaming/statemachine"
 )
 
 // State is a group's state.
@@ -188,24 +189,18 @@ func (g *Group) Tick(now time.Time, out *Effects) {
 	}
 }
 
-// Postpone moves all deadlines by the length of a pause of the process, in which it could not
-// receive heartbeats.
-func (g *Group) Postpone(d time.Duration) {
-	move := func(deadline *time.Time) {
-		if !deadline.IsZero() {
-			*deadline = deadline.Add(d)
-		}
-	}
+// Postpone moves the deadlines after a pause of the process, in which it could not receive heartbeats.
+func (g *Group) Postpone(pause statemachine.Pause) {
 	for _, m := range g.members.all {
-		move(&m.deadline)
+		m.deadline = pause.ExtendSession(m.deadline)
 	}
 	for id, deadline := range g.members.pending { // any order: each is independent
-		g.members.pending[id] = deadline.Add(d)
+		g.members.pending[id] = pause.ExtendSession(deadline)
 	}
-	move(&g.join.deadline)
-	move(&g.sync.deadline)
-	move(&g.rewrite)
-	move(&g.wake)
+	g.join.deadline = pause.Extend(g.join.deadline)
+	g.sync.deadline = pause.Extend(g.sync.deadline)
+	g.rewrite = pause.Extend(g.rewrite)
+	g.wake = pause.ExtendSession(g.wake) // no deadline moves less
 }
 
 func due(deadline, now time.Time) bool { return !deadline.IsZero() && !deadline.After(now) }

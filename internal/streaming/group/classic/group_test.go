@@ -542,14 +542,39 @@ func TestDeleteAndOffsetDelete(t *testing.T) {
 	b.expectState(Dead)
 }
 
-func TestAPauseIsForgiven(t *testing.T) {
+func TestOnlyAPlainCommitIsRefusedWhileTheLeaderAssigns(t *testing.T) {
+	b := newBench(t, testSettings())
+	b.join(request("a", ""))
+	b.expectState(CompletingRebalance)
+	producer := &statemachine.Producer{ID: 7}
+	for _, test := range []struct {
+		request CommitRequest
+		want    *kerr.Error
+	}{
+		{CommitRequest{MemberID: "id-a", Generation: 1}, kerr.RebalanceInProgress},
+		{CommitRequest{MemberID: "id-a", Generation: 1, Producer: producer}, nil},
+		{CommitRequest{Generation: -1, Producer: producer}, nil},
+		{CommitRequest{MemberID: "id-a", Producer: producer}, kerr.IllegalGeneration},
+	} {
+		var out Effects
+		delete(b.answers, "c")
+		test.request.Token, test.request.Offsets = "c", []CommitOffset{at("t", 0, 11)}
+		b.g.Commit(b.now, &test.request, &out)
+		b.take(&out)
+		if got := b.answers["c"].(offsets.CommitResult).Errs[0]; got != test.want {
+			t.Errorf("%+v: %v, want %v", test.request, got, test.want)
+		}
+	}
+}
+
+func TestMembersHaveAShortTimeAfterAPause(t *testing.T) {
 	b := newBench(t, testSettings())
 	b.stable()
 	b.now = b.now.Add(time.Hour) // no coordinator was running
-	b.g.Postpone(time.Hour)
-	b.pass(4 * time.Second)
+	b.g.Postpone(statemachine.Pause{Length: time.Hour, End: b.now})
+	b.pass(2 * time.Second)
 	b.expectState(Stable)
-	b.pass(4 * time.Second)
+	b.pass(time.Second) // the members have given up their sessions, too
 	b.expectState(Empty)
 }
 

@@ -340,3 +340,21 @@ func TestUniformMovesFewPartitions(t *testing.T) {
 		}
 	}
 }
+
+func TestAMemberHasAShortTimeAfterAPause(t *testing.T) {
+	w := quietWorld(t)
+	w.ask(joining("m", "unknown"))
+	w.now = w.now.Add(time.Hour)
+	w.g.Postpone(statemachine.Pause{Length: time.Hour, End: w.now})
+	for _, step := range []struct {
+		after   time.Duration
+		members int
+	}{{2 * time.Second, 1}, {3 * time.Second, 0}} {
+		if at := w.now.Add(step.after); !w.g.Wake().After(at) {
+			w.g.Tick(at, &Effects{})
+		}
+		if len(w.g.members) != step.members {
+			t.Errorf("%v after the pause, the group has %d members", step.after, len(w.g.members))
+		}
+	}
+}

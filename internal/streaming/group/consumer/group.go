@@ -161,19 +161,13 @@ func (g *Group) Tick(now time.Time, out *Effects) {
 	g.finish(nil, nil, nil, out)
 }
 
-// Postpone moves all deadlines by the length of a pause of the process, in which it could not
-// receive heartbeats.
-func (g *Group) Postpone(d time.Duration) {
-	move := func(deadline *time.Time) {
-		if !deadline.IsZero() {
-			*deadline = deadline.Add(d)
-		}
-	}
+// Postpone moves the deadlines after a pause of the process, in which it could not receive heartbeats.
+func (g *Group) Postpone(pause statemachine.Pause) {
 	for _, m := range g.members { // any order: each is independent
-		move(&m.session)
-		move(&m.rebalance)
+		m.session = pause.ExtendSession(m.session)
+		m.rebalance = pause.Extend(m.rebalance)
 	}
-	move(&g.wake)
+	g.wake = pause.ExtendSession(g.wake) // no deadline moves less
 }
 
 // Abandon ends the group here, because another coordinator takes over. No request waits, except for

@@ -243,8 +243,8 @@ func (s *shard[M]) tick() {
 	s.sendAndUnlock()
 }
 
-// nowLocked returns the time of an event. If the process has been paused since the last one, it first moves all
-// deadlines by the length of the pause.
+// nowLocked returns the time of an event. If the process has been paused since the last one, it first moves the
+// deadlines.
 func (s *shard[M]) nowLocked() time.Time {
 	for {
 		now := s.host.background.Now() // first, so that it is not after a pause that is still unknown
@@ -253,13 +253,13 @@ func (s *shard[M]) nowLocked() time.Time {
 			return now
 		}
 		if s.mu.paused += pause; len(s.mu.deadlines) > 0 {
-			s.postponeLocked(pause)
+			s.postponeLocked(statemachine.Pause{Length: pause, End: s.host.background.Now()})
 		}
 	}
 }
 
-func (s *shard[M]) postponeLocked(pause time.Duration) {
-	s.logger().Warn(s.host.config.Name+" was paused; all timeouts are extended by the pause", "pause", pause)
+func (s *shard[M]) postponeLocked(pause statemachine.Pause) {
+	s.logger().Warn(s.host.config.Name+" was paused; its timeouts are extended", "pause", pause.Length)
 	for _, e := range s.mu.entries {
 		e.machine.Postpone(pause)
 	}

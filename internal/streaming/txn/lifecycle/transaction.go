@@ -165,11 +165,7 @@ func (t *Transaction) Wake() time.Time {
 
 // Postpone extends the timeout by the time in which this process could not receive requests from
 // producers.
-func (t *Transaction) Postpone(d time.Duration) {
-	if !t.wake.IsZero() {
-		t.wake = t.wake.Add(d)
-	}
-}
+func (t *Transaction) Postpone(pause statemachine.Pause) { t.wake = pause.Extend(t.wake) }
 
 // Abandon is called when another broker becomes the coordinator. The held request fails with code.
 // A request whose record is being written is answered when the write ends.
