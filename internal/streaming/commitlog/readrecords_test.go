@@ -54,7 +54,7 @@ func TestConsumersGetNoEmptyBatches(t *testing.T) {
 				data, err := slice.ReadAll()
 				must.NoError(t, err)
 				var sent bytes.Buffer
-				if _, err := slice.copyTo(&sent); err != nil || !bytes.Equal(sent.Bytes(), data) {
+				if _, err := slice.copyTo(&sent, 0); err != nil || !bytes.Equal(sent.Bytes(), data) {
 					t.Fatalf("%q: sent %d bytes of %d, %v", shape, sent.Len(), len(data), err)
 				}
 				if slice.IsBridge() {

@@ -85,20 +85,17 @@ func (s *Slice) SendTo(conn net.Conn) (n int64, err error) {
 		return lent.SendTo(conn)
 	}
 	if s.size >= sendfileMin && s.apart == nil {
-		if n, handled, err := s.sendfile(conn); handled {
-			if err == nil && n < int64(s.size) {
-				err = s.short(int(n), io.ErrUnexpectedEOF)
-			}
-			return n, err
+		if n = s.sendfile(conn); n == int64(s.size) {
+			return n, nil
 		}
 	}
-	return s.copyTo(conn)
+	return s.copyTo(conn, n)
 }
 
 var copyBuffers = sync.Pool{New: func() any { return new([64 << 10]byte) }}
 
-// copyTo writes the bytes through a buffer of bounded size.
-func (s *Slice) copyTo(out io.Writer) (n int64, err error) {
+// copyTo writes the bytes after the first n through a buffer of bounded size. Its result includes n.
+func (s *Slice) copyTo(out io.Writer, n int64) (int64, error) {
 	pooled := copyBuffers.Get().(*[64 << 10]byte)
 	defer copyBuffers.Put(pooled)
 	buffer := pooled[:]
