@@ -159,7 +159,7 @@ func (s *Server) firstList() []byte {
 // not part of the tree, because each member has its own addresses for it. body is where the reply's body
 // begins.
 func (s *Server) withMembers(m *znode.Machine, out []byte, body int, r *request) []byte {
-	if r.op != jute.OpGetData && r.op != jute.OpExists {
+	if r.op != jute.OpGetData && r.op != jute.OpExists && r.op != jute.OpGetACL && r.op != jute.OpGetChildren2 {
 		return out
 	}
 	request := jute.NewDecoder(r.body)
@@ -170,19 +170,12 @@ func (s *Server) withMembers(m *znode.Machine, out []byte, body int, r *request)
 	if _, shown := m.MembersVersion(); shown || text == nil {
 		return out
 	}
-	d := jute.NewDecoder(out[body:])
+	stat, _ := m.Exists(jute.ConfigPath)
+	out = out[:len(out)-len(stat.Append(nil))] // each of these replies ends with it
 	if r.op == jute.OpGetData {
-		d.Buffer()
-	}
-	var stat jute.Stat
-	stat.Decode(&d)
-	if d.Err() != nil {
-		return out
+		out = jute.AppendBuffer(out[:body], text)
 	}
 	stat.DataLength = int32(len(text))
-	out = out[:body]
-	if r.op == jute.OpGetData {
-		out = jute.AppendBuffer(out, text)
-	}
+	stat.Mzxid = jute.Zxid(s.config.Reconfig.FirstVersion) // clients pass it to a conditional reconfig
 	return stat.Append(out)
 }

@@ -354,6 +354,20 @@ func TestMovedMemberUnderAnotherName(t *testing.T) {
 	moved.do(zkclient.SetData("/kept", nil, -1))
 }
 
+func TestTheFirstReconfigCanDependOnTheStat(t *testing.T) {
+	longtest.Slow(t)
+	all := newMachines(t, 3)
+	for _, m := range all {
+		m.configure(reconfigurable, lines(all...)).start()
+	}
+	config := all[0].do(zkclient.GetConfig(false))
+	if version := fmt.Sprintf("version=%x", int64(config.Stat.Mzxid)); !strings.HasSuffix(string(config.Data), version) {
+		t.Fatalf("the Stat has the %s, and the text is\n%s", version, config.Data)
+	}
+	all[0].do(zkclient.Reconfig(jute.ReconfigRequest{Leaving: "3", CurrentConfigID: int64(config.Stat.Mzxid)}))
+	all[0].awaitMembers(2)
+}
+
 // TestReconfigChangesHosts gives running members other addresses of their machines. No file is edited.
 func TestReconfigChangesHosts(t *testing.T) {
 	longtest.Slow(t)

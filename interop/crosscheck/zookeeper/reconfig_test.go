@@ -36,7 +36,8 @@ func reconfigAnswers(t *testing.T, kind *fleet.Program) (answers []string) {
 	}))
 	defer f.KillAll()
 	client := connectTo(ctx, t, f.Members[0])
-	first, firstVersion, _ := strings.Cut(string(client.Do(ctx, zkclient.GetConfig(false)).Data), "version=")
+	config := client.Do(ctx, zkclient.GetConfig(false))
+	first, firstVersion, _ := strings.Cut(string(config.Data), "version=")
 	answers = append(answers, fmt.Sprint("the first version is 0: ", firstVersion == "0")) // Apache's has the epoch of its election
 	ports, err := port.Spare(4)
 	if err != nil {
@@ -61,7 +62,7 @@ func reconfigAnswers(t *testing.T, kind *fleet.Program) (answers []string) {
 	ask("server.7=SEVEN", "", "", -1)
 	ask("server.7=SEVEN:king;7", "", "", -1)
 	ask("server.7=SEVEN;7,server.8=EIGHT;8", "", "", -1)
-	version := ask("7=SEVEN:observer;7", "", "", -1)
+	version := ask("7=SEVEN:observer;7", "", "", int64(config.Stat.Mzxid))
 	ask("server.8=EIGHT:observer;127.0.0.1:8", "7, 9", "", version)
 	ask("", "8", "", version)
 	ask("", "", "", -1)
