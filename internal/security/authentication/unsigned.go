@@ -41,30 +41,68 @@ func (u *Unsigned) Token() (*oauth2.Token, error) {
 	return &oauth2.Token{AccessToken: encode([]byte(`{"alg":"none"}`)) + "." + encode(text) + "."}, err
 }
 
+// check applies the rules of Kafka's OAuthBearerUnsecuredValidatorCallbackHandler, so that a test which passes here passes there.
 func (u *Unsigned) check(raw string) (user string, expires time.Time, err error) {
-	option := func(name, fallback string) string { return cmp.Or(u.Options["unsecuredValidator"+name], fallback) }
 	var claims map[string]any
 	token, err := jwt.ParseSigned(raw, []jose.SignatureAlgorithm{"none"})
-	if err != nil || token.UnsafeClaimsWithoutVerification(&claims) != nil {
+	if err != nil || !strings.HasSuffix(raw, ".") || token.UnsafeClaimsWithoutVerification(&claims) != nil {
 		return "", expires, errors.New("it is no unsigned token (JWT)")
 	}
-	if seconds, limited := claims["exp"].(float64); limited {
-		skew, _ := strconv.ParseInt(option("AllowableClockSkewMs", ""), 10, 32) // or none
-		expires = time.UnixMilli(int64(seconds*1000) + skew)
-		if !expires.After(time.Now()) {
-			return "", expires, fmt.Errorf("the token expired at %v", expires)
-		}
+	if expires, err = u.checkTimes(claims, time.Now()); err != nil {
+		return "", expires, err
 	}
-	scope := claims[option("ScopeClaimName", "scope")]
-	scopes, _ := scope.([]any)
-	for required := range strings.FieldsSeq(option("RequiredScope", "")) {
-		if scope != required && !slices.Contains(scopes, any(required)) {
-			return "", expires, fmt.Errorf("the token lacks the scope %s", required)
-		}
+	if err := u.checkScope(claims[u.option("ScopeClaimName", "scope")]); err != nil {
+		return "", expires, err
 	}
-	user, _ = claims[option("PrincipalClaimName", "sub")].(string)
+	user, _ = claims[u.option("PrincipalClaimName", "sub")].(string)
 	if strings.TrimSpace(user) == "" {
 		return "", expires, errors.New("the token names no user")
 	}
 	return user, expires, nil
+}
+
+func (u *Unsigned) option(name, fallback string) string {
+	return cmp.Or(strings.TrimSpace(u.Options["unsecuredValidator"+name]), fallback)
+}
+
+func (u *Unsigned) checkTimes(claims map[string]any, now time.Time) (expires time.Time, err error) {
+	const latestMs = 1 << 53 // later times would overflow
+	timeOf := func(seconds float64) time.Time { return time.UnixMilli(int64(min(max(seconds*1000, 0), latestMs))) }
+	skewMs, _ := strconv.ParseInt(u.option("AllowableClockSkewMs", ""), 10, 32) // or none
+	skew := time.Duration(skewMs) * time.Millisecond
+	expiry, limited := claims["exp"].(float64)
+	if !limited {
+		return expires, errors.New("the token has no number in the claim exp")
+	}
+	if expires = timeOf(expiry).Add(skew); !expires.After(now) {
+		return expires, fmt.Errorf("the token expired at %v", expires)
+	}
+	claim, given := claims["iat"]
+	switch issue, isNumber := claim.(float64); {
+	case !given:
+	case !isNumber:
+		return expires, errors.New("the token has no number in the claim iat")
+	case timeOf(issue).After(now.Add(skew)):
+		return expires, fmt.Errorf("the token is issued in the future, at %v", timeOf(issue))
+	case expiry <= issue:
+		return expires, errors.New("the token expires before it is issued")
+	}
+	return expires, nil
+}
+
+// checkScope takes a list, or a text, which is one scope even if it has spaces.
+func (u *Unsigned) checkScope(claim any) error {
+	if _, isNumber := claim.(float64); isNumber {
+		return errors.New("the token's scope is a number")
+	}
+	scopes, isList := claim.([]any)
+	if !isList && claim != nil {
+		scopes = []any{claim}
+	}
+	for required := range strings.FieldsSeq(u.option("RequiredScope", "")) {
+		if !slices.ContainsFunc(scopes, func(scope any) bool { return strings.TrimSpace(fmt.Sprint(scope)) == required }) {
+			return fmt.Errorf("the token lacks the scope %s", required)
+		}
+	}
+	return nil
 }
