@@ -610,6 +610,9 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 	if b.config.ControlledShutdown && b.server != nil {
 		b.handOver(ctx)
 	}
+	if b.server != nil && b.replicas != nil {
+		b.finishAppends(ctx)
+	}
 	err := b.teardown(ctx)
 	b.logger.Info("broker stopped", "took", time.Since(started).Round(time.Millisecond))
 	return err
@@ -661,7 +664,7 @@ func (b *Broker) teardown(ctx context.Context) error {
 	}
 	if b.server != nil {
 		closing, cancel := context.WithTimeout(ctx, time.Second)
-		_ = b.server.Close(closing)
+		b.server.Finish(closing)
 		cancel()
 	}
 	b.addresses.Stop()
@@ -674,6 +677,9 @@ func (b *Broker) teardown(ctx context.Context) error {
 		_ = b.controller.Stop(ctx)
 	}
 	b.session.Close()
+	if b.server != nil {
+		_ = b.server.Close(ctx) // last, so that no election waits for a client
+	}
 	return err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -36,6 +37,18 @@ func (b *Broker) handOver(ctx context.Context) {
 	b.linger(ctx)
 }
 
+// lastAnswersMax bounds the wait for followers that may have stopped, too.
+const lastAnswersMax = time.Second
+
+// finishAppends is for the partitions that no other broker has taken. It refuses new records, and waits for the answers to
+// those that a producer would otherwise store again after the restart.
+func (b *Broker) finishAppends(ctx context.Context) {
+	b.replicas.SetEnding(true)
+	ctx, cancel := context.WithTimeout(ctx, lastAnswersMax)
+	defer cancel()
+	b.server.AwaitUnrepeatable(ctx)
+}
+
 // controlledShutdown asks the controller to move leaders away from this broker, as often as
 // configured. It stops early if ctx ends, or if no other broker can lead. The controller then
 // learns from the closed connections that this broker has stopped.
@@ -60,7 +73,11 @@ func (b *Broker) controlledShutdown(ctx context.Context) {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		b.logger.Warn("controlled shutdown incomplete", "attempt", attempt, "remaining", len(remaining), "last", last, "error", err)
+		level := slog.LevelWarn
+		if hopeless(b.metadata.Image()) { // as when the whole cluster stops
+			level = slog.LevelInfo
+		}
+		b.logger.Log(ctx, level, "controlled shutdown incomplete", "attempt", attempt, "remaining", len(remaining), "last", last, "error", err)
 		if last {
 			return
 		}
@@ -128,6 +145,7 @@ func (b *Broker) whileEnsembleAnswers(ctx context.Context) (context.Context, con
 		return ctx, func() { cancel(nil) }
 	}
 	b.runner.Do(func() {
+		ending := false
 		for seen := b.runner.Now(); background.Sleep(ctx, b.runner, ensembleAbsenceMax/20); {
 			now := b.runner.Now()
 			if b.hasEnsemble() {
@@ -136,7 +154,10 @@ func (b *Broker) whileEnsembleAnswers(ctx context.Context) (context.Context, con
 				cancel(errEnsembleGone)
 				return
 			}
-			b.replicas.SetEnding(now.Sub(seen) >= ensembleAbsenceMax/2)
+			if absent := now.Sub(seen) >= ensembleAbsenceMax/2; absent != ending {
+				ending = absent
+				b.replicas.SetEnding(ending)
+			}
 		}
 	})
 	return ctx, func() { cancel(nil) }

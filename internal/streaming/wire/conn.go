@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bufio"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -61,9 +62,14 @@ type conn struct {
 	refusals  atomic.Int64   // see Request.CountRefusal
 	asked     atomic.Int64   // requests after the handshake and the login
 
+	reading     context.Context // ends when the connection drains or is closed
+	stopReading context.CancelFunc
+	readerGone  chan struct{}
+
 	lastTimer  atomic.Pointer[time.Timer]             // see Request.DisconnectIfLast
 	tied       atomic.Pointer[cluster.TopicPartition] // see Request.Tie
-	halfClosed atomic.Bool                            // see Request.Drain
+	ending     atomic.Bool                            // see Request.Drain; no later request gets an answer
+	halfClosed atomic.Bool                            // nothing can be written any more; implies ending
 	drainable  atomic.Bool                            // see Request.Drainable
 	spared     atomic.Bool                            // others were disconnected since its last records
 	doubles    atomic.Bool                            // it has had an unrepeatable request
@@ -81,26 +87,19 @@ type conn struct {
 		writing  bool  // the writer has taken answers from the queue, and not written them yet
 		draining bool  // reading has stopped; the connection ends when the queue is empty
 
-		unrepeatable int // such requests without an answer
-		window       int // how many requests may be read beyond one of them
+		unrepeatable   int       // such requests without an answer
+		window         int       // how many requests may be read beyond one of them
+		unrepeatableAt time.Time // when one last got its answer
 	}
 }
 
 func newConn(server *Server, socket net.Conn, listener, ip string) *conn {
 	c := &conn{server: server, socket: socket, listener: listener, ip: ip, wake: queue.NewSignal()}
+	c.reading, c.stopReading = context.WithCancel(context.Background())
+	c.readerGone = make(chan struct{})
 	c.incoming.Conn = socket
 	c.mu.room.L = &c.mu
 	return c
-}
-
-// drain stops reading, and ends the connection when all requests read so far have been answered.
-func (c *conn) drain() {
-	c.mu.Lock()
-	c.mu.draining = true
-	c.mu.room.Broadcast()
-	c.mu.Unlock()
-	_ = c.socket.SetReadDeadline(time.Unix(1, 0))
-	c.wake.Wake()
 }
 
 // close ends the connection immediately. It calls the OnClose functions of unanswered requests.
@@ -122,6 +121,7 @@ func (c *conn) closeBy(socket net.Conn, err error) {
 	}
 	c.mu.room.Broadcast()
 	c.mu.Unlock()
+	c.stopReading()
 	_ = socket.Close()
 	c.wake.Wake()
 	for _, f := range told {
@@ -232,6 +232,7 @@ func discard(a answer) {
 
 // readLoop reads and handles requests until the connection ends.
 func (c *conn) readLoop() {
+	defer close(c.readerGone)
 	<-c.server.enabled
 	err := c.serve()
 	c.mu.Lock()
@@ -281,7 +282,6 @@ func (c *conn) serve() error {
 		if request.Body == nil {
 			continue // already answered
 		}
-		c.noteUse(request.Body)
 		request.last = reader.Buffered() == 0
 		if c.abandoned(request) {
 			return io.EOF
@@ -401,7 +401,7 @@ func (c *conn) requestFrame(reader *bufio.Reader, request *Request) ([]byte, err
 	}
 	frame, err := readFrame(reader, limit, nil, func(have []byte, capacity int) ([]byte, error) {
 		counted := capacity
-		if capacity > partBytes { // all of it, so that it does not wait again
+		if size > partBytes && len(have) > 0 { // all of it, so that it does not wait again
 			counted = int(size)
 		}
 		if err := c.awaitMemory(request, counted); err != nil {
@@ -418,6 +418,9 @@ func (c *conn) requestFrame(reader *bufio.Reader, request *Request) ([]byte, err
 	})
 	if err != nil {
 		putFrame(request.frame)
+		if !request.inLineSince.IsZero() {
+			c.server.memory.line.TooLate(request.inLineSince)
+		}
 	}
 	return frame, err
 }
@@ -447,7 +450,9 @@ func (c *conn) decode(request *Request, frame []byte, clientID string) (err erro
 	if head.version < api.Min || head.version > api.Max {
 		if head.key == keyApiVersions {
 			request.ClientID = clientID
-			c.enqueue(request)
+			if !c.enqueue(request) {
+				return errServerClosed
+			}
 			request.refuseApiVersions(api.API)
 			return nil
 		}
@@ -487,22 +492,30 @@ func (r *Request) refuseApiVersions(served API) {
 	r.replyAs(response)
 }
 
-func (c *conn) enqueue(request *Request) {
+// enqueue reports whether the request has come in time. Otherwise the writer may have ended.
+func (c *conn) enqueue(request *Request) (inTime bool) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.draining {
+		return false
+	}
 	if c.mu.head > 0 && len(c.mu.queue) == cap(c.mu.queue) {
 		kept := copy(c.mu.queue, c.mu.queue[c.mu.head:])
 		clear(c.mu.queue[kept:])
 		c.mu.queue, c.mu.head = c.mu.queue[:kept], 0
 	}
 	c.mu.queue = append(c.mu.queue, request)
-	c.mu.Unlock()
+	return true
 }
 
 // dispatch calls the handler. If the handler panics, only its connection is closed.
 func (c *conn) dispatch(request *Request) (err error) {
 	api := c.server.apis[request.Key]
 	request.timing.begin(api, request.Version)
-	c.enqueue(request)
+	if !c.enqueue(request) {
+		return errServerClosed
+	}
+	c.noteUse(request.Body)
 	defer func() {
 		if cause := recover(); cause != nil {
 			c.server.peers.log(slog.LevelError, "panic of "+c.ip, "a request handler panicked", "api", kmsg.NameForKey(request.Key), "version", request.Version,
@@ -577,8 +590,7 @@ func (c *conn) takeReady(batch []answer) (_ []answer, held int, ended bool) {
 	if c.mu.head == len(c.mu.queue) {
 		c.mu.queue, c.mu.head = c.mu.queue[:0], 0
 		if c.mu.draining && len(batch) == 0 {
-			c.mu.err = errServerClosed
-			_ = c.socket.Close()
+			c.mu.err = errDrained
 			return batch, 0, true
 		}
 	}

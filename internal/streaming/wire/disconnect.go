@@ -3,6 +3,7 @@ package wire
 import (
 	"crypto/tls"
 	"errors"
+	"net"
 	"strings"
 	"time"
 
@@ -162,14 +163,32 @@ func (r *Request) ResetConnection() {
 }
 
 // Drain is CloseConnection for a producer with acks=0, which repeats nothing. Only this side of the connection is closed,
-// and the records on their way are still handled.
+// and the records on their way are still handled. If the producer uses other acks, too, it first gets those answers.
 func (r *Request) Drain() {
 	if r.carried != nil {
 		r.CloseConnection()
 		return
 	}
+	if r.FollowsUnrepeatable() {
+		r.conn.ending.Store(true)
+		r.throttle(0)
+		r.finish(answer{encoded: getBuffer(), raw: halfCloser{r.conn}})
+		return
+	}
 	r.conn.halfClose()
 	r.NoReply()
+}
+
+// halfCloser is a RawResponse without bytes. It ends the server's side of a connection when its turn comes.
+type halfCloser struct{ conn *conn }
+
+func (halfCloser) Size() int      { return 0 }
+func (halfCloser) Memory() []byte { return nil }
+func (halfCloser) Release()       {}
+
+func (h halfCloser) WriteTo(net.Conn, []byte) (int64, error) {
+	h.conn.halfClose()
+	return 0, nil
 }
 
 // Drainable reports whether the client produces with acks=0, and is known to notice Drain immediately. One that does not
@@ -180,13 +199,18 @@ func (r *Request) Drainable() bool { return r.conn != nil && r.conn.drainable.Lo
 const drainWait = time.Second
 
 func (c *conn) halfClose() {
+	c.ending.Store(true)
 	if c.halfClosed.Swap(true) {
 		return
 	}
-	if tcp, ok := socket.Innermost(c.socket).(interface{ CloseWrite() error }); ok {
-		_ = tcp.CloseWrite() // fails if it is closed already
-	}
+	c.closeWrite()
 	time.AfterFunc(drainWait, c.endDrain)
+}
+
+// closeWrite reports whether it has closed the server's side. A connection in memory has no sides.
+func (c *conn) closeWrite() bool {
+	tcp, ok := socket.Innermost(c.socket).(interface{ CloseWrite() error })
+	return ok && tcp.CloseWrite() == nil
 }
 
 // endDrain waits again while a disk or a quota keeps the reader from the client's last records.
@@ -201,7 +225,7 @@ func (c *conn) endDrain() {
 // cannotAnswer reports whether a request must be dropped, because the client repeats it on another connection.
 func (c *conn) cannotAnswer(request kmsg.Request) bool {
 	produce, ok := request.(*kmsg.ProduceRequest)
-	return c.halfClosed.Load() && (!ok || produce.Acks != 0)
+	return c.ending.Load() && (!ok || produce.Acks != 0)
 }
 
 // idle reports whether all requests have had their answers.
@@ -230,16 +254,22 @@ func (r *Request) DisconnectIfLast(after time.Duration, condition func() bool) {
 }
 
 func (c *conn) reset() {
-	if tcp, ok := socket.Innermost(c.socket).(interface{ SetLinger(int) error }); ok {
-		_ = tcp.SetLinger(0) // fails if it is closed already
-	}
+	c.resetOnClose()
 	c.disconnect()
 }
 
-func (c *conn) disconnect() {
-	plain := c.socket
-	if secured, ok := plain.(*tls.Conn); ok { // TLS would write a last message, which can wait
-		plain = secured.NetConn()
+func (c *conn) resetOnClose() {
+	if tcp, ok := socket.Innermost(c.socket).(interface{ SetLinger(int) error }); ok {
+		_ = tcp.SetLinger(0) // fails if it is closed already
 	}
-	c.closeBy(plain, errDisconnected)
+}
+
+func (c *conn) disconnect() { c.closeBy(c.belowTLS(), errDisconnected) }
+
+// belowTLS is for a close that must not wait: TLS would write a last message.
+func (c *conn) belowTLS() net.Conn {
+	if secured, ok := c.socket.(*tls.Conn); ok {
+		return secured.NetConn()
+	}
+	return c.socket
 }

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"context"
 	"errors"
 	"math/bits"
 	"net"
@@ -19,22 +18,21 @@ import (
 //   - While all connections together hold MaxMemoryBytes, memory is short. Connections are then
 //     read one request at a time, and large frames wait in line for their whole buffers.
 //
+// A frame that waits has only its first bytes (firstAllocation), and one that has its memory can always end. So
+// the line moves, and the server gives no request up: only its client knows how long it may take.
+//
 // A client that stops in the middle of a frame or does not read its answers could keep memory
 // short for all others. So while memory is short, connections that are slow are closed.
 const (
 	defaultMemoryBytes = 1 << 30
 	shortagePause      = 10 * time.Millisecond // between two checks of the memory
-	shortageWait       = 30 * time.Second      // a client's request times out then, too
 
 	// A transfer is slow if a part takes longer than partTime.
 	partBytes = 1 << 20
 	partTime  = 5 * time.Second
 )
 
-var (
-	errSlow     = errors.New("slow while memory is short")
-	errNoMemory = errors.New("no memory for the request; see queued.max.request.bytes")
-)
+var errSlow = errors.New("slow while memory is short")
 
 // memory counts the bytes that a server holds.
 type memory struct {
@@ -53,26 +51,41 @@ func (c *conn) awaitMemory(request *Request, bytes int) error {
 		return nil
 	}
 	if bytes > partBytes && !c.essential {
-		memory, begun := &c.server.memory, request.held > partBytes
-		c.count(request, 0)
-		if c.incoming.until.Swap(0) != 0 { // the client is not slow while the server waits
-			defer func() { c.incoming.expect(0, time.Now()) }()
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), shortageWait)
-		defer cancel()
-		if !memory.line.Wait(ctx.Done(), begun) {
-			return errNoMemory
+		memory := &c.server.memory
+		if free := memory.line.Try(); !free || memory.short() {
+			if !c.waitInLine(request, free) {
+				return net.ErrClosed
+			}
 		}
 		defer memory.line.Done()
-		for memory.short() {
-			if c.ended() || ctx.Err() != nil {
-				return errNoMemory
-			}
-			c.server.closeSlowAndWait()
-		}
 	}
 	c.count(request, bytes)
 	return nil
+}
+
+// waitInLine returns true with the turn, when memory is not short. It returns false if the connection ends first.
+func (c *conn) waitInLine(request *Request, hasTurn bool) bool {
+	memory, begun := &c.server.memory, request.held > partBytes
+	c.count(request, 0)
+	since, reads := time.Now(), c.incoming.until.Swap(0) != 0 // the client is neither slow nor idle while the server waits
+	if !hasTurn && !memory.line.Wait(c.reading.Done(), begun) {
+		return false
+	}
+	for memory.short() && c.reading.Err() == nil {
+		c.server.closeSlowAndWait()
+	}
+	if reads {
+		c.incoming.expect(0, time.Now())
+	}
+	_ = c.socket.SetReadDeadline(time.Now().Add(c.server.options.MaxIdle))
+	if c.reading.Err() != nil { // last, because drain sets a deadline, too
+		memory.line.Done()
+		return false
+	}
+	if time.Since(since) > partTime {
+		request.inLineSince = since
+	}
+	return true
 }
 
 // count sets the memory that a request holds.

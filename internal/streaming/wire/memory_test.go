@@ -6,7 +6,9 @@ import (
 	"io"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -241,4 +243,61 @@ func produceRequest(size int) *kmsg.ProduceRequest {
 	partition := kmsg.ProduceRequestTopicPartition{Records: make([]byte, size)}
 	request.Topics = []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{partition}}}
 	return request
+}
+
+// Together the requests take minutes. None is given up, and those that wait take no memory from the others.
+func TestLargeRequestsWaitForAsLongAsItTakes(t *testing.T) {
+	const size, limit, producers = 4 << 20, 10 << 20, 40
+	large := encodedRequest(produceRequest(size))
+	synctest.Test(t, func(t *testing.T) {
+		server, listener := pipeServer(t, ServerOptions{MaxMemoryBytes: limit, MaxIdle: 30 * time.Second}, answering(0, new(atomic.Int64)))
+		var clients sync.WaitGroup
+		var unanswered atomic.Int64 // bytes that the server has read
+		for range producers {
+			client := listener.dial()
+			defer client.Close()
+			clients.Go(func() {
+				for part := range slices.Chunk(large, 32<<10) {
+					time.Sleep(100 * time.Millisecond)
+					if _, err := client.Write(part); err != nil {
+						t.Errorf("a request is given up: %v", err)
+						return
+					}
+					if read := unanswered.Add(int64(len(part))); read > limit+size+producers*(firstAllocation+readBufferBytes) {
+						t.Errorf("the server holds %d bytes", read)
+						return
+					}
+				}
+				readAnswer(t, client)
+				unanswered.Add(int64(-len(large)))
+			})
+		}
+		clients.Wait()
+		if synctest.Wait(); server.memory.held.Load() != 0 {
+			t.Errorf("%d bytes still count", server.memory.held.Load())
+		}
+	})
+}
+
+func TestAStopEndsTheWaitForMemory(t *testing.T) {
+	large := encodedRequest(produceRequest(2 << 20))
+	synctest.Test(t, func(t *testing.T) {
+		server, listener := pipeServer(t, ServerOptions{}, answering(0, new(atomic.Int64)))
+		server.memory.held.Add(defaultMemoryBytes)
+		var clients sync.WaitGroup
+		for range 3 {
+			client := listener.dial()
+			defer client.Close()
+			clients.Go(func() {
+				if _, err := client.Write(large); err == nil {
+					t.Error("a request was read without memory")
+				}
+			})
+		}
+		time.Sleep(time.Minute)
+		for _, c := range server.connections() {
+			c.drain()
+		}
+		clients.Wait()
+	})
 }

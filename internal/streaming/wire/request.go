@@ -39,6 +39,8 @@ type Request struct {
 	timing  timing
 	rest    func() // see Hold
 
+	inLineSince time.Time // set if it has waited so long for memory that its client may give up
+
 	// Guarded by conn.mu.
 	frame    *[]byte // the frame with Body's byte fields, if its buffer is pooled
 	held     int     // bytes of the frame, then of the answer; see memory.go

@@ -58,6 +58,8 @@ type Server struct {
 
 	accepting     context.Context // ends with StopAccepting
 	stopAccepting context.CancelFunc
+	lingering     context.Context // ends when Close waits no longer; see linger
+	stopLingering context.CancelFunc
 
 	mu struct {
 		sync.Mutex
@@ -68,7 +70,8 @@ type Server struct {
 		accepted  uint64 // connections so far
 		closing   bool
 	}
-	wait sync.WaitGroup // accept loops and connections
+	wait      sync.WaitGroup // accept loops and connections
+	lingerers sync.WaitGroup // see linger
 }
 
 type handler struct {
@@ -127,6 +130,7 @@ func NewServer(options ServerOptions) *Server {
 		largeLogins: make(chan struct{}, largeLoginsMax),
 	}
 	s.accepting, s.stopAccepting = context.WithCancel(context.Background())
+	s.lingering, s.stopLingering = context.WithCancel(context.Background())
 	s.SetLimits(ConnectionLimits{Connections: math.MaxInt32, PerIP: math.MaxInt32, CreationRate: -1})
 	s.memory.limit, s.memory.line.Limit = options.MaxMemoryBytes, 1
 	s.idle = idleness{until: time.Now(), share: 1}
@@ -259,9 +263,12 @@ func (s *Server) startLocked(c *conn) {
 	c.number = s.mu.accepted
 	s.mu.conns[c] = struct{}{}
 	s.mu.perIP[c.ip]++
-	s.wait.Add(2)
-	go func() { defer s.wait.Done(); c.readLoop() }()
-	go func() { defer s.wait.Done(); c.writeLoop(); s.forget(c) }()
+	s.wait.Go(c.readLoop)
+	s.wait.Go(func() {
+		c.writeLoop()
+		c.closeIfDrained()
+		s.forget(c)
+	})
 }
 
 func (s *Server) tune(accepted net.Conn) {
@@ -297,34 +304,6 @@ func (s *Server) StopAccepting() {
 		_ = listener.Close()
 	}
 	s.mu.listeners = nil
-}
-
-// Close stops accepting connections and reading requests. It waits until the requests in progress
-// are answered or ctx ends, and then closes the connections.
-func (s *Server) Close(ctx context.Context) error {
-	s.StopAccepting()
-	s.Enable() // wake the readers that still wait, so that they end
-	s.mu.Lock()
-	s.mu.closing = true
-	for c := range s.mu.conns {
-		c.drain()
-	}
-	s.mu.Unlock()
-
-	gone := make(chan struct{})
-	go func() { s.wait.Wait(); close(gone) }()
-	select {
-	case <-gone:
-		return nil
-	case <-ctx.Done():
-	}
-	s.mu.Lock()
-	for c := range s.mu.conns {
-		c.close(errServerClosed)
-	}
-	s.mu.Unlock()
-	<-gone
-	return nil
 }
 
 func hostOf(addr net.Addr) string {

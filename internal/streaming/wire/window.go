@@ -18,12 +18,16 @@ func (r *Request) Unrepeatable() {
 	}
 }
 
+// FollowsUnrepeatable reports whether the connection has had such a request.
+func (r *Request) FollowsUnrepeatable() bool { return r.conn != nil && r.conn.doubles.Load() }
+
 // adaptWindowLocked takes an answer. The window doubles in each round trip, and a late answer closes it.
 func (c *conn) adaptWindowLocked(r *Request) {
 	if !r.unrepeatable {
 		return
 	}
 	c.mu.unrepeatable--
+	c.mu.unrepeatableAt = r.timing.began.Add(r.timing.answered)
 	if c.mu.window = min(c.mu.window+1, c.server.options.MaxInFlight); r.timing.answered >= promptAnswer {
 		c.mu.window = 0
 	}

@@ -308,7 +308,7 @@ func (p *produce) answerNothing(results []replication.AppendResult) {
 	switch {
 	case !stale:
 		p.request.NoReply()
-	case p.request.Drainable(), p.request.Tied(replicas.Irreplaceable), replicas.Standing() != cluster.Trusted:
+	case p.request.Drainable(), p.request.FollowsUnrepeatable(), p.request.Tied(replicas.Irreplaceable), replicas.Standing() != cluster.Trusted:
 		p.request.Drain()
 	default:
 		p.request.CloseConnection()
