@@ -164,7 +164,7 @@ func (v *verdict) keepRecords(s *schedule, c *client, t tally, stalled time.Dura
 	case c.acks == 1 && s.brokers >= 3 && s.count(rig.Kill, rig.PowerOff, rig.Stop) == 0 && !s.unclean:
 		demand(t.Lost-t.LastMoments, "lost beyond exception 1")
 	}
-	if c.acks == 1 && s.replicas > 1 && s.planned() {
+	if s.replicas > 1 && s.planned() {
 		demand(t.Doubled, "doubled in a planned handover")
 	}
 	if s.keepsCommitted() {

@@ -234,7 +234,7 @@ func rateRepetitions(ours, theirs tally) grade {
 	return rate(ours.Repeated, 0, alike, 0)
 }
 
-// drainPause is how long acks=1 may wait in a planned handover, until a saturated link has carried the backlog.
+// drainPause is how long a producer without idempotence may wait in a planned handover, until a saturated link has carried the backlog.
 const drainPause = 10 * time.Second
 
 func handsOver(step rig.Step) bool { return step.Action == handOver || strikesBroker(step, rig.Stop) }
@@ -244,7 +244,7 @@ func ratePause(s *schedule, c *client, ours, theirs tally) grade {
 	if s.allReplicasDown() && len(s.absent()) > 0 {
 		exception = absentWait
 	}
-	if c.acks == 1 && s.count(narrow) > 0 && slices.ContainsFunc(s.steps, handsOver) && ours.Lost == 0 {
+	if c.acks != 0 && c.semantics < idempotent && s.count(narrow) > 0 && slices.ContainsFunc(s.steps, handsOver) && ours.Lost == 0 {
 		exception += drainPause
 	}
 	necessary := s.necessaryPause()

@@ -102,6 +102,7 @@ func TestVerdicts(t *testing.T) {
 		{"uplink", acks1(tally{Doubled: 9, InFlight: 9}), perfect, excepted},
 		{"uplink", acks1(tally{Doubled: 9, InFlight: 8, Pause: 3 * time.Second, Moved: true}), perfect, worse},
 		{"handover", acks1(tally{Doubled: 1, InFlight: 1, Moved: true}), perfect, broken},
+		{"handover", all(tally{Doubled: 1, InFlight: 1, Moved: true}), all(tally{Doubled: 50}), broken},
 		{"restart-with-few-rights", of(franzDefaults, tally{Doubled: 1, InFlight: 1}), perfect, broken},
 		{"restart-with-few-rights", of(franzDefaults, tally{Reordered: 1}), perfect, broken},
 

@@ -48,7 +48,7 @@ type Arriving struct {
 	RightReturns bool // it is not, but should be in a moment
 	Standing     cluster.Standing
 	StandsAside  bool // another broker may lead by now; only if Standing is Isolated or Excluded
-	Ending       bool // the broker is about to close without a handover
+	Ending       bool // the broker is about to close
 }
 
 // Arrive decides whether an append gets to its partition.
@@ -57,15 +57,15 @@ func Arrive(f Arriving) Verdict {
 	repeated := f.Acks != AcksNone
 	switch {
 	case f.RightReturns && f.Writer == Client: // records that are written and then refused would be doubled
-		return RightReturns.delays(forTheRight)
+		return AfterPause.delays(forTheRight)
 	case f.DiskFailed:
 		return DiskFailed.refuses(kerr.KafkaStorageError)
 	case f.StandsAside && (repeated || f.Standing != cluster.Isolated):
-		return StandsAside.refuses(kerr.NotLeaderForPartition)
+		return Replaced.refuses(kerr.NotLeaderForPartition)
 	case !f.HasRight:
-		return NoRight.refuses(kerr.NotLeaderForPartition)
+		return SessionLost.refuses(kerr.NotLeaderForPartition)
 	case f.Ending && f.Writer == Client && repeated: // the records in the log are answered first
-		return Ending.refuses(kerr.NotLeaderForPartition)
+		return Stopping.refuses(kerr.NotLeaderForPartition)
 	}
 	return Verdict{}
 }
@@ -89,6 +89,8 @@ func Order(f Ordering) Verdict {
 type Writing struct {
 	Request
 	Deleted, DiskFailed bool
+
+	Idempotent bool // the next leader recognises a repetition of the records
 
 	Leads     bool
 	Draining  bool // for a planned election; implies Leads
@@ -123,22 +125,28 @@ func Write(f Writing) Verdict {
 		return DiskFailed.refuses(kerr.KafkaStorageError)
 	case !f.Leads:
 		return NotLeader.refuses(kerr.NotLeaderForPartition)
-	case f.Draining && f.Acks == AcksLeader && f.Writer == Client:
-		return Verdict{Rule: Draining, Err: kerr.NotLeaderForPartition, Wait: drainRetry}
+	case f.Draining && f.harmedByElection():
+		return Verdict{Rule: Handover, Err: kerr.NotLeaderForPartition, Wait: drainRetry}
 	case f.Restoring:
 		return Restoring.refuses(kerr.NotLeaderForPartition)
 	case f.Writer == Copy && (!f.Closed || !f.InEpoch):
 		return StaleCopy.refuses(kerr.NotLeaderForPartition)
 	case f.Writer != Copy && f.Copied:
-		return Closed.refuses(ErrClosed)
+		return Standby.refuses(ErrClosed)
 	case f.Writer != Broker && f.FollowersFull: // requests would time out, and the leader would store every retry
 		return FollowersFull.refuses(kerr.NotEnoughReplicas)
 	case f.Acks == AcksAll && !f.EnoughReplicas && !f.AwaitsSilent:
 		return TooFewReplicas.refuses(kerr.NotEnoughReplicas)
 	case f.Acks == AcksLeader && f.HasEligible && !mayReachController(f.Status): // Confirm would wait in vain, and retries be stored
-		return Eligible.refuses(kerr.NotEnoughReplicas)
+		return EligibleReplica.refuses(kerr.NotEnoughReplicas)
 	}
 	return Verdict{}
+}
+
+// harmedByElection reports whether an election before the commit would lose the records, or have them stored twice. A refusal
+// would lose records with acks=0 for certain.
+func (f *Writing) harmedByElection() bool {
+	return f.Writer == Client && (f.Acks == AcksLeader || (f.Acks == AcksAll && !f.Idempotent))
 }
 
 func mayReachController(s *health.Status) bool { return s.Standing == cluster.Trusted || s.Unopposed }
@@ -155,9 +163,9 @@ func Answer(f Answering) Verdict {
 	case f.DiskFailed: // the high watermark counts the leader among the replicas that have the records
 		return DiskFailed.refuses(kerr.KafkaStorageError)
 	case f.RightReturns && f.Writer == Client: // a refusal would double the records
-		return RightReturns.delays(forTheRight)
+		return AfterPause.delays(forTheRight)
 	case !f.HasRight:
-		return NoRight.refuses(kerr.NotLeaderForPartition)
+		return SessionLost.refuses(kerr.NotLeaderForPartition)
 	}
 	return Verdict{}
 }

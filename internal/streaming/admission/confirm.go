@@ -76,7 +76,7 @@ func Confirm(f Confirming) Verdict {
 	alone := unconfirmed > ConfirmationLimit(f.Status)
 	switch {
 	case f.HasEligible:
-		return Eligible.delays(UnconfirmedMax)
+		return EligibleReplica.delays(UnconfirmedMax)
 	case f.Unopposed: // the ensemble shows that the others have failed
 		return Verdict{}
 	case doubted && f.EnoughReplicas:
@@ -84,7 +84,7 @@ func Confirm(f Confirming) Verdict {
 	case f.Lease == 0, f.Followers.count == 0: // no witness can report this broker, or no replica can replace it
 		return Verdict{}
 	case f.Supported && f.Followers.mayHaveSession: // that one may have the ensemble, which this broker lacks
-		return UnheardMember.delays(long)
+		return UnheardFollower.delays(long)
 	case alone && f.Standing != cluster.Trusted:
 		return Unconfirmed.delays(long)
 	case f.Ahead && f.Followers.heard == 0 && f.Contested: // it stays only for a session's time

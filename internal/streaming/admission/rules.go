@@ -1,9 +1,10 @@
-// Package admission decides whether a leader takes, delays or refuses an append. No other package does, apart from the
-// checks of permissions, quotas and the records themselves.
+// Package admission decides whether the state of a leader lets it take an append, or delays or refuses it. Handlers check
+// permissions and quotas. The log checks the records, their sequence numbers, and whether its disk has room for them.
 //
 // An append meets these functions in turn: Receive, Arrive, Order, Write, Confirm (only with acks=1) and Answer. Each takes facts,
 // and returns the verdict of the first rule that applies. Package replication gathers the facts, and owns the locks and
-// timers. Each rule quotes the sentence of docs/guarantees.md that needs it; a test compares them.
+// timers. Each rule has the name of its metric, and quotes the sentence of docs/guarantees.md that needs it.
+// TestEachRuleIsNeeded switches off each rule in turn, and names the test that then fails.
 package admission
 
 import (
@@ -39,26 +40,26 @@ const (
 var (
 	SlowDisk = rule("slow_disk", "Brokers fsync every record within a second.")
 
-	RightReturns = rule("after_pause", asApache)
-	DiskFailed   = rule("disk_failed", survivesDisks)
-	StandsAside  = rule("replaced", "a machine dies, freezes or loses its network | all | 1 s")
-	NoRight      = rule("session_lost", lastMoments)
-	Ending       = rule("stopping", asApache)
-	OutOfOrder   = rule("out_of_order", onceAndInOrder)
+	AfterPause  = rule("after_pause", asApache)
+	DiskFailed  = rule("disk_failed", survivesDisks)
+	Replaced    = rule("replaced", "a machine dies, freezes or loses its network | all | 1 s")
+	SessionLost = rule("session_lost", lastMoments)
+	Stopping    = rule("stopping", asApache)
+	OutOfOrder  = rule("out_of_order", onceAndInOrder)
 
 	NotLeader      = rule("not_leader", onceAndInOrder)
-	Draining       = rule("handover", "`acks=1` | a [planned handover]")
+	Handover       = rule("handover", "`acks=1` | a [planned handover]")
 	Restoring      = rule("restoring", onceAndInOrder)
 	StaleCopy      = rule("stale_copy", "every copied record is the source's")
-	Closed         = rule("standby", "the clusters are never both writable")
+	Standby        = rule("standby", "the clusters are never both writable")
 	FollowersFull  = rule("followers_full", asApache)
 	TooFewReplicas = rule("too_few_replicas", survivesDisks)
 
-	Eligible      = rule("eligible_replica", "`acks=1` also waits until the controller has ended their eligibility")
-	InDoubt       = rule("in_doubt", lastMoments)
-	UnheardMember = rule("unheard_follower", "it is isolated together with a follower, for less than 20 s | its last second")
-	Unconfirmed   = rule("unconfirmed", "`acks=1` waits while no follower confirms")
-	FollowersLag  = rule("followers_lag", lastMoments)
+	EligibleReplica = rule("eligible_replica", "`acks=1` also waits until the controller has ended their eligibility")
+	InDoubt         = rule("in_doubt", lastMoments)
+	UnheardFollower = rule("unheard_follower", "it is isolated together with a follower, for less than 20 s | its last second")
+	Unconfirmed     = rule("unconfirmed", "`acks=1` waits while no follower confirms")
+	FollowersLag    = rule("followers_lag", lastMoments)
 )
 
 // Verdict is what happens to an append. The zero value lets it continue.

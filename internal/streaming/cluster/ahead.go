@@ -32,7 +32,8 @@ func AheadOfAll(leader BrokerID, isr, aheadOf []BrokerID) bool {
 }
 
 // DrainTimestamp is a timestamp of ListOffsets with which the controller prepares a planned election. For DrainLease, the
-// leader takes no records with acks=1. It answers OFFSET_NOT_AVAILABLE while a member of the ISR lacks some.
+// leader takes no records with acks=1, and none with acks=all without idempotence. It answers OFFSET_NOT_AVAILABLE while
+// a member of the ISR lacks some.
 const (
 	DrainTimestamp = -1010
 	DrainLease     = 3 * time.Second

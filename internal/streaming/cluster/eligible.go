@@ -29,6 +29,17 @@ const Outlasted Offset = math.MaxInt64
 // Any reports whether there is such a replica.
 func (e Eligible) Any() bool { return len(e.Replicas) > 0 }
 
+// DoubtEligible is for a controller that has read a state. If another controller has come between the one that wrote it and
+// this one, that may have been Apache's. It leaves the znode as it is, but the leader has then ended the list, and may have
+// acknowledged records that these replicas lack. So no log reaches MinEnd until the leader has named it again.
+//
+// Each controller of understudy writes the lists again when it begins, so that its successor finds no such gap.
+func (s *PartitionState) DoubtEligible(reader ControllerEpoch) {
+	if s.Eligible.Any() && s.Leader != NoBroker && s.ControllerEpoch+1 < reader {
+		s.Eligible.MinEnd = NoOffset
+	}
+}
+
 // EligibleTag is a tagged field of a partition in LeaderAndIsr and in the answer to AlterPartition: MinEnd in 64 bits,
 // Silent in 8, and the replicas in 32 each. In an AlterPartition request it has the leader's MinEnd, or ends the list.
 const EligibleTag = 10031

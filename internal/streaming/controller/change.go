@@ -190,7 +190,7 @@ func (w *stateWriter) reread(parts []*partition, each func(outcome), then func(f
 			err := results[i].Err
 			if err == nil {
 				var state cluster.PartitionState
-				state, err = decodeState(p.tp, &results[i])
+				state, err = w.decodeState(p.tp, &results[i])
 				if p.known && state.PartitionEpoch < p.state.PartitionEpoch {
 					err = fmt.Errorf("the state of %v has version %d, and had %d: ZooKeeper's data have become older",
 						p.tp, state.PartitionEpoch, p.state.PartitionEpoch)
@@ -211,12 +211,13 @@ func (w *stateWriter) reread(parts []*partition, each func(outcome), then func(f
 
 // decodeState decodes a state znode. Its AsOf is that of the last write, if it is unknown when the
 // state was decided: Apache's controllers do not say so.
-func decodeState(tp cluster.TopicPartition, result *registry.OpResult) (cluster.PartitionState, error) {
+func (w *stateWriter) decodeState(tp cluster.TopicPartition, result *registry.OpResult) (cluster.PartitionState, error) {
 	state, err := registry.DecodePartitionState(tp, result.Data, result.Version)
 	written := cluster.BrokerEpoch(result.Mzxid)
 	if state.AsOf == 0 || state.AsOf > written {
 		state.AsOf = written
 	}
+	state.DoubtEligible(w.epoch)
 	return state, err
 }
 

@@ -44,6 +44,7 @@ func (c *Core) failover(deposed cluster.BrokerEpoch) {
 		func(next func()) { c.deletions.mark(t.deleted, next) },
 		func(next func()) { c.elections.learnRules(t.topicNodeNames, next) },
 		t.electAndAnnounce,
+		t.renewEligible,
 		c.reassignments.read,
 		func(next func()) { c.reassignments.resume(nil, next) },
 		c.requested.readPreferred,
@@ -124,7 +125,7 @@ func (t *takeover) readStates(next func()) {
 			if result.Err != nil {
 				continue
 			}
-			state, err := decodeState(p.tp, result)
+			state, err := t.states.decodeState(p.tp, result)
 			if err != nil {
 				t.log(slog.LevelError, "ignoring an unreadable partition state", "topic", p.tp.Topic, "partition", p.tp.Partition, "error", err)
 				continue
@@ -173,6 +174,41 @@ func (t *takeover) electAndAnnounce(next func()) {
 		}
 		t.inquiries.ask()
 		t.flush()
+		next()
+	})
+}
+
+// renewEligible writes this controller's epoch into the states that the next one would doubt otherwise
+// (cluster.PartitionState.DoubtEligible). It decides nothing, so all else stays, also AsOf. A leader learns the new partition
+// epoch from the answer to its next request.
+func (t *takeover) renewEligible(next func()) {
+	var parts []*partition
+	var ops []registry.Op
+	epoch := t.states.epoch
+	t.eachPartition(func(p *partition) {
+		state := p.state
+		usable := state.Eligible.Any() && state.Eligible.MinEnd != cluster.NoOffset
+		if !usable || state.Leader == cluster.NoBroker || state.ControllerEpoch >= epoch {
+			return
+		}
+		state.ControllerEpoch = epoch
+		parts = append(parts, p)
+		ops = append(ops, registry.Op{
+			Kind: registry.OpSet, Path: registry.StatePath(p.tp),
+			Data: registry.EncodePartitionState(&state), Version: int32(state.PartitionEpoch),
+		})
+	})
+	if len(ops) == 0 {
+		next()
+		return
+	}
+	t.execute(ops, func(results []registry.OpResult) {
+		for i, p := range parts {
+			if results[i].Err == nil { // otherwise the next change reads the state again
+				p.state.ControllerEpoch = epoch
+				p.state.PartitionEpoch = cluster.PartitionEpoch(results[i].Version)
+			}
+		}
 		next()
 	})
 }

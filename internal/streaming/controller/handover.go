@@ -9,9 +9,9 @@ import (
 	"understudy/internal/streaming/peers"
 )
 
-// An election loses the records with acks=1 that the next leader lacks. So before a planned one, the leader drains
-// (cluster.DrainTimestamp). The controller handles other events in that time. A leader that does not answer is replaced
-// as in Kafka.
+// An election loses the records with acks=1 that the next leader lacks, and doubles the unanswered ones of producers without
+// idempotence. So before a planned one, the leader drains (cluster.DrainTimestamp). The controller handles other events in
+// that time. A leader that does not answer is replaced as in Kafka.
 
 const (
 	// drainMax is a guard: a follower that does not catch up leaves the ISR sooner.

@@ -248,3 +248,33 @@ func TestTwoNewDisksWaitForTheThirdReplica(t *testing.T) {
 	w.waitForAnswers(2 * longWait * defaultReplicaWait)
 	w.wantLeader("without broker 3", cluster.NoBroker)
 }
+
+// Under Apache's controller, the leader may have acknowledged records that broker 2 lacks. Then it fails.
+func TestAListDoesNotOutlastAControllerThatHasNotWrittenIt(t *testing.T) {
+	proof := cluster.Eligible{Replicas: ids(2), MinEnd: 80}
+	apache := func(w *world) { w.nodes[registry.PathControllerEpoch].version++ }
+	for name, test := range map[string]struct {
+		between func(*world)
+		want    cluster.BrokerID
+	}{
+		"none":                           {func(*world) {}, 2},
+		"Apache's":                       {apache, cluster.NoBroker},
+		"Apache's, and then one of ours": {func(w *world) { apache(w); w.electedCore(9); w.confirmRoles(1) }, cluster.NoBroker},
+		"two of ours":                    {func(w *world) { w.electedCore(9); w.electedCore(9) }, 2},
+		"one that the leader has told":   {func(w *world) { apache(w); w.electedCore(9); w.review(proof) }, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newFailingWorld(t, map[string]string{minISRKey: "2"})
+			w.step(controlledShutdown{&kmsg.ControlledShutdownRequest{BrokerID: 3, BrokerEpoch: int64(w.epochOf(3))}})
+			w.step(controlledShutdown{&kmsg.ControlledShutdownRequest{BrokerID: 2, BrokerEpoch: int64(w.epochOf(2))}})
+			w.restart(2, 3)
+			w.review(proof)
+			test.between(w)
+			w.unregister(1)
+			w.electedCore(9)
+			w.tellLogEnds(map[cluster.BrokerID]logEnd{2: {offset: 80}, 3: {offset: 50}}, nil)
+			w.waitForAnswers(longWait * defaultReplicaWait)
+			w.wantLeader("in the end", test.want)
+		})
+	}
+}

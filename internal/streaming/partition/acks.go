@@ -18,11 +18,16 @@ type ack struct {
 // ackQueue is sorted by required. Appends arrive nearly in order, so push searches from the end.
 // pop moves first, and the slice is reused.
 type ackQueue struct {
-	entries []ack
-	first   int
+	entries    []ack
+	first      int
+	followedIn cluster.LeaderEpoch // the last epoch in which the replica was a follower
 }
 
 func (q *ackQueue) len() int { return len(q.entries) - q.first }
+
+func (q *ackQueue) anyUpTo(end cluster.Offset) bool {
+	return q.len() > 0 && q.entries[q.first].required <= end
+}
 
 func (q *ackQueue) push(entry ack) {
 	if q.first > 0 && len(q.entries) == cap(q.entries) {
@@ -54,10 +59,10 @@ type Released struct {
 }
 
 // Await queues an append with the offset after its last record, and the current leader epoch. If
-// this broker loses the leadership and gets it back, another record may be at that offset. So the
-// high watermark acknowledges only appends of the current uninterrupted leadership. (If the same
-// leader gets a new epoch, for example because a dead broker leaves the ISR, the log and the
-// waiting appends stay the same.)
+// this broker follows and then leads again, another record may be at that offset. So the high
+// watermark acknowledges only appends since it last followed. If the leader only gets a new epoch,
+// its log and the waiting appends stay the same. That also holds if it has missed epochs: a
+// reassignment can take two at once.
 func (r *Replica) Await(required cluster.Offset, token any) {
 	r.waiting.push(ack{required: required, epoch: r.leaderEpoch, token: token})
 }
@@ -69,7 +74,7 @@ func (r *Replica) TakeReleased(minISR int, released []Released) []Released {
 		head := r.waiting.entries[r.waiting.first]
 		var err error
 		switch {
-		case r.role != Leader || head.epoch < r.ledSince:
+		case r.role != Leader || head.epoch < r.waiting.followedIn:
 			err = kerr.NotLeaderForPartition
 		case r.highWatermark < head.required:
 			return released

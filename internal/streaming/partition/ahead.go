@@ -14,6 +14,9 @@ import (
 //   - If a follower's lag lasts, the leader has the partition's state say so, and the controller prefers other followers.
 //     If all lag, it replaces the leader no sooner than Kafka's would, and acknowledgements need no delay.
 //   - Before a planned election, the leader drains: it takes no such records until the followers have all.
+//
+// A drain also covers records with acks=all and without idempotence. An election refuses those that still wait, although
+// the next leader may have them, and their producers would store them twice.
 type lead struct {
 	// end is after the last of the records. A leadership begins with its log end: it cannot tell which of the records
 	// that it has copied were acknowledged. due <= end.
@@ -24,6 +27,8 @@ type lead struct {
 	scales      []scale            // of the followers that have lagged recently
 	aheadOf     []cluster.BrokerID // exactly those whose scales are tipped
 	drainsUntil Instant
+
+	unrepeatableEnd cluster.Offset // after the last record with acks=all and without idempotence
 }
 
 // scale counts the calls of Weigh at which a follower has lagged.
@@ -129,13 +134,22 @@ func (r *Replica) copiedByISR() cluster.Offset {
 	return max(copied, r.highWatermark)
 }
 
-// Drain has a leader take no records with acks=1 until an instant, or until it follows. It reports whether the whole ISR
-// has those that it took, and their producers are answered. The caller excludes appends.
+// Drain has a leader be Draining until an instant, or until it follows. It reports whether the whole ISR has the records
+// with acks=1, and their producers are answered. The caller excludes appends.
 func (r *Replica) Drain(until Instant) (drained bool) {
 	r.lead.drainsUntil = until
-	unanswered := r.waiting.len() > 0 && r.waiting.entries[r.waiting.first].required <= r.lead.end
-	return r.highWatermark >= r.lead.end || (!unanswered && r.copiedByISR() >= r.lead.end)
+	return r.highWatermark >= r.lead.end || (!r.waiting.anyUpTo(r.lead.end) && r.copiedByISR() >= r.lead.end)
 }
 
-// Draining reports whether the leader refuses records with acks=1.
+// AppendedUnrepeatable notes the end of records with acks=all and without idempotence.
+func (r *Replica) AppendedUnrepeatable(end cluster.Offset) {
+	r.lead.unrepeatableEnd = max(r.lead.unrepeatableEnd, end)
+}
+
+// AwaitsUnrepeatable reports whether such records wait for a commit that the present ISR can bring.
+func (r *Replica) AwaitsUnrepeatable(minISR int) bool {
+	return r.EnoughReplicas(minISR) && r.waiting.anyUpTo(r.lead.unrepeatableEnd)
+}
+
+// Draining reports whether the leader refuses the records that an election could lose or double.
 func (r *Replica) Draining(now Instant) bool { return now < r.lead.drainsUntil }

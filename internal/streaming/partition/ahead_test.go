@@ -129,3 +129,23 @@ func TestAFollowerThatLeftEarlyIsInSyncForKafka(t *testing.T) {
 		t.Error("also after a restart")
 	}
 }
+
+func TestADrainAwaitsOnlyACommitThatCanCome(t *testing.T) {
+	r := leaderOf(t, 0, 1, 2)
+	r.Appended(10, at(second))
+	r.AppendedUnrepeatable(10)
+	r.Await(10, "without idempotence")
+	r.Appended(20, at(second))
+	r.Await(20, "with idempotence")
+	if !r.AwaitsUnrepeatable(2) {
+		t.Error("it does not wait")
+	}
+	fetched(r, 2, 10, second)
+	if r.TakeReleased(2, nil); r.AwaitsUnrepeatable(2) {
+		t.Error("it waits for records that the next leader would recognise")
+	}
+	r.AppendedUnrepeatable(20)
+	if r.MakeLeader(assign(1, 6, 11, 1), 0, 20, needingTwo(second)); r.AwaitsUnrepeatable(2) {
+		t.Error("it waits in an ISR that is too small")
+	}
+}

@@ -9,7 +9,8 @@ import (
 
 // While the state of a partition lists eligible replicas outside the ISR, the controller may elect them. So until the
 // controller has ended the list, the leader commits nothing, whatever its own min.insync.replicas is, and acknowledges
-// nothing with acks=1.
+// nothing with acks=1. Apache's controller elects none of them, so its answer ends the list, too. That list can stay in the
+// znode: cluster.PartitionState.DoubtEligible keeps our next controller from using it.
 
 // eligibleState is a leader's knowledge of that list.
 type eligibleState struct {

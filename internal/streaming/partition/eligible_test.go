@@ -78,14 +78,14 @@ func TestProducersWaitForSilentReplicasAsInKafka(t *testing.T) {
 
 // An operator lowers min.insync.replicas, while the controller could still elect broker 2.
 func TestNothingIsCommittedWhileAReplicaIsEligible(t *testing.T) {
-	for answeredIn, want := range map[cluster.PartitionEpoch]cluster.Offset{12: 110, 11: 100} { // 11: nothing was written
+	for _, answeredIn := range []cluster.PartitionEpoch{12, 11} { // 11: Apache's controller agrees without a write
 		r := loneLeader(t, 0)
 		change := r.ReviewEligible(at(second))
 		if r.Reconsider(at(second)) {
 			t.Fatalf("committed up to %d before the controller's answer", r.HighWatermark())
 		}
 		_, again := r.ChangeDone(change.Sequence, &assign(1, 6, answeredIn, 1).PartitionState, nil, at(second))
-		if r.HighWatermark() != want || again != nil {
+		if r.HighWatermark() != 110 || r.HasEligible() || again != nil {
 			t.Errorf("after an answer in partition epoch %d: committed up to %d, and asks for %+v", answeredIn, r.HighWatermark(), again)
 		}
 	}

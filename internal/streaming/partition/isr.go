@@ -206,9 +206,7 @@ func (r *Replica) ChangeDone(sequence uint64, committed *cluster.PartitionState,
 			return false, nil
 		}
 		r.isr.commit(committed.ISR)
-		if committed.PartitionEpoch > r.partitionEpoch { // Apache's controller agrees without a write, and the list stays
-			r.eligible.adopt(committed.Eligible, env.Now)
-		}
+		r.eligible.adopt(committed.Eligible, env.Now) // Apache's controller has none, although it may leave the znode as it is
 		if err == nil {
 			r.isr.aheadOf, r.isr.mayBeAhead = r.isr.proposedAheadOf, len(r.isr.proposedAheadOf) > 0
 		}

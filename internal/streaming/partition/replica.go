@@ -227,6 +227,7 @@ func (r *Replica) MakeFollower(assignment *Assignment) (accepted bool) {
 	r.isr.commit(nil)
 	r.remotes, r.lead = nil, lead{}
 	r.role = Follower
+	r.waiting.followedIn = assignment.LeaderEpoch
 	return true
 }
 

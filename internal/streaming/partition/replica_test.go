@@ -485,14 +485,16 @@ func TestALeaderThatMissedAnEpochForgetsItsFollowers(t *testing.T) {
 	if moved || r.HighWatermark() != 28 || r.FollowerEnd(2) != cluster.NoOffset {
 		t.Fatalf("high watermark %d by what broker 2 had: %d", r.HighWatermark(), r.FollowerEnd(2))
 	}
-	got := r.TakeReleased(1, nil)
-	if len(got) != 1 || !errors.Is(got[0].Err, kerr.NotLeaderForPartition) {
+	if got := r.TakeReleased(1, nil); len(got) > 0 { // its log is the same, and a refusal would double the record
 		t.Fatalf("released %v", got)
 	}
 	r.MakeLeader(assign(1, 8, 13, 1, 2), 0, 33, at(2*second))
 	r.EpochBeginSaved(7, at(2*second))
 	if moved, _ := fetched(r, 2, 33, 3*second); !moved || r.HighWatermark() != 33 {
 		t.Fatalf("high watermark %d", r.HighWatermark())
+	}
+	if got := r.TakeReleased(1, nil); !slices.Equal(got, []Released{{"a", nil}}) {
+		t.Fatalf("after the commit, released %v", got)
 	}
 }
 

@@ -66,7 +66,7 @@ func (op *appendOp) writingLocked(part int, h *hosted, noRoom bool) admission.Wr
 	r, now := h.replica, op.m.now()
 	facts := admission.Writing{
 		Request: op.asked(), Deleted: h.stopped, DiskFailed: h.log.Failed() != nil,
-		Leads: r.IsLeader(), Restoring: h.held.Load(), Draining: r.Draining(now),
+		Idempotent: op.request.Parts[part].Sequenced != nil, Leads: r.IsLeader(), Restoring: h.held.Load(), Draining: r.Draining(now),
 		Closed: op.m.closed.Load(), InEpoch: op.request.Parts[part].InEpoch == r.LeaderEpoch(),
 		FollowersFull: noRoom, EnoughReplicas: r.EnoughReplicas(h.minISR), AwaitsSilent: r.AwaitsEligible(h.minISR, now),
 		HasEligible: r.HasEligible(), Status: op.m.standing.status.Load(),
@@ -101,8 +101,15 @@ func (h *hosted) confirmLocked(d doubt) admission.Verdict {
 func (op *appendOp) answering(h *hosted) admission.Answering {
 	right := &op.m.right
 	right.detectPause()
-	facts := admission.Answering{Request: op.asked(), DiskFailed: h.log.Failed() != nil}
+	// A move closes the log of a replica. The answer to its committed records may have waited for other partitions until then.
+	facts := admission.Answering{Request: op.asked(), DiskFailed: h.log.Failed() != nil && !h.isStopped()}
 	facts.RightReturns = right.confirming() // first, as in arrive
 	facts.HasRight = right.granted(h)
 	return facts
+}
+
+func (h *hosted) isStopped() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.stopped
 }

@@ -70,7 +70,10 @@ func (h *hosted) drain() error {
 	if h.m.leaving.Load() { // a controller that fails may have held the election
 		until = math.MaxInt64
 	}
-	if h.replica.IsLeader() && !h.replica.Drain(until) {
+	if !h.replica.IsLeader() {
+		return nil
+	}
+	if copied := h.replica.Drain(until); !copied || h.replica.AwaitsUnrepeatable(h.minISR) {
 		return kerr.OffsetNotAvailable
 	}
 	return nil

@@ -44,7 +44,7 @@ type appendOp struct {
 	tokens  []appendToken
 	done    func([]AppendResult)
 	entry   wheelEntry
-	hold    time.Duration // with acks=1, until admission is asked again
+	hold    time.Duration // until expire is called: the timeout, or less if a rule delays a part
 
 	// open counts the parts whose outcome is not known, and the loop over the parts.
 	open     atomic.Int32
@@ -111,7 +111,8 @@ func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
 	}
 	effects.run()
 	if op.open.Load() > 1 {
-		m.wheel.add(&op.entry, op, cmp.Or(op.hold, request.Timeout))
+		op.hold = cmp.Or(op.hold, request.Timeout)
+		m.wheel.add(&op.entry, op, op.hold)
 	}
 	op.close()
 }
@@ -208,6 +209,9 @@ func (op *appendOp) writePart(part int, h *hosted, batches commitlog.Validated, 
 	if op.request.Acks == AcksLeader && op.request.Origin == commitlog.Client {
 		h.replica.AppendedAlone(info.Last+1, env.Now)
 	}
+	if op.request.Acks == AcksAll && op.request.Origin == commitlog.Client && op.request.Parts[part].Sequenced == nil {
+		h.replica.AppendedUnrepeatable(info.Last + 1)
+	}
 	if op.request.Acks == AcksLeader {
 		token.doubt = op.m.doubt()
 		hold = op.m.verdicts.count(h.confirmLocked(token.doubt)).Wait
@@ -264,7 +268,8 @@ func (op *appendOp) close() {
 	}
 }
 
-// expire ends the parts that still wait with REQUEST_TIMED_OUT. With acks=1 it comes earlier, and asks admission again.
+// expire ends the parts that still wait with REQUEST_TIMED_OUT. If a rule has delayed a part, it comes earlier: a refusal is
+// then due, admission is asked again about acks=1, and acks=all keeps the rest of its time.
 func (op *appendOp) expire() {
 	op.request.Timeout -= op.hold
 	op.hold = 0
@@ -275,9 +280,12 @@ func (op *appendOp) expire() {
 		}
 		h, err, hold := op.hosts[i], error(kerr.RequestTimedOut), time.Duration(0)
 		h.mu.Lock()
-		if token.refusal != nil {
+		switch {
+		case token.refusal != nil:
 			err = token.refusal
-		} else if op.request.Acks == AcksLeader && h.replica.IsLeader() {
+		case op.request.Acks == AcksAll:
+			hold = op.request.Timeout
+		case h.replica.IsLeader():
 			hold = h.confirmLocked(op.m.doubt()).Wait
 			if hold == 0 {
 				err = nil

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	keys "understudy/internal/process/config"
+	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/metadata"
@@ -38,7 +40,8 @@ type testCluster struct {
 	topic   commitlog.LogConfig
 	fs      vfs.FS // of brokers that start from now on; nil: the system's
 
-	syncAfter time.Duration // of the same brokers
+	syncAfter time.Duration     // of the same brokers
+	runner    background.Runner // of the next one; nil: a new one
 
 	mu       sync.Mutex
 	states   map[cluster.TopicPartition]*cluster.PartitionState
@@ -133,7 +136,8 @@ func (c *testCluster) start(b *testBroker) {
 	if c.config != nil {
 		c.config(&config)
 	}
-	b.manager = New(config)
+	b.manager = newManager(config, cmp.Or[background.Runner](c.runner, background.New()))
+	c.runner = nil
 	b.sessions = NewFetchSessions(100)
 	b.handlers = RealHandlers(c.t.Context(), b.manager, config, b.sessions, testTopicID)
 	b.server = wire.NewServer(wire.ServerOptions{})

@@ -177,7 +177,7 @@ func (r *roleChanges) of(topic string) RoleChange {
 // controller and, after a refusal, until a follower makes progress again.
 func (m *Manager) Leave() { m.leaving.Store(true) }
 
-// SetEnding is for a broker that is about to close without a handover. It refuses new records, so that those in its logs
+// SetEnding is for a broker that is about to close. It refuses new records, so that those in its logs
 // are answered first, and not doubled.
 func (m *Manager) SetEnding(ending bool) { m.ending.Store(ending) }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/partition"
@@ -222,7 +223,7 @@ func TestADrainingLeaderRefusesWhenTheNextOneIsKnown(t *testing.T) {
 	if len(refused) > 0 {
 		t.Error("the producer would use up its retries")
 	}
-	c.mustProduce(1, t0, "c") // it does not queue after the refused one
+	must.NoError(t, c.await(c.produceIdempotent(1, t0, "c")).Err) // it does not queue after the refused one
 	c.elect(t0, 2, ids(1, 2, 3))
 	if got := c.await(refused); !errors.Is(got.Err, errNotLeader) || got.Leader.Leader != 2 || h.log.EndOffset() != 2 {
 		t.Errorf("got %+v, and the log ends at %d", got, h.log.EndOffset())

@@ -1,0 +1,92 @@
+package replication
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/record"
+)
+
+// produceIdempotent appends the first batch of a producer with acks=all.
+func (c *testCluster) produceIdempotent(id cluster.BrokerID, tp cluster.TopicPartition, value string) <-chan AppendResult {
+	options := record.DefaultOptions()
+	options.ProducerID, options.ProducerEpoch, options.BaseSequence = 7, 0, 0
+	builder := record.NewBuilder(options)
+	builder.Append(time.Now().UnixMilli(), nil, []byte(value))
+	batch, err := builder.Build()
+	must.NoError(c.t, err)
+	done := make(chan AppendResult, 1)
+	c.brokers[id].manager.Append(AppendRequest{
+		Parts: []AppendPart{{TP: tp, Records: batch, Sequenced: batch}}, Acks: AcksAll, Timeout: 30 * time.Second, Origin: commitlog.Client,
+	}, func(results []AppendResult) { done <- results[0] })
+	return done
+}
+
+// unhurried has followers stay in the ISR that have not been told of their role.
+func unhurried(config *Config) { config.FollowerSilenceMax = 10 * time.Minute }
+
+func TestAHandoverDoublesNothingWithAcksAll(t *testing.T) {
+	c := newTestCluster(t, 2, unhurried)
+	c.elect(t0, 1, ids(1, 2), 1)
+	h := c.brokers[1].manager.partitions.get(t0)
+	waiting := c.produce(1, t0, AcksAll, "before")
+	if h.drain() == nil {
+		t.Fatal("drained while a producer waits for the follower")
+	}
+	refused := c.produce(1, t0, AcksAll, "during")
+	c.tell(2, t0)
+	must.NoError(t, c.await(waiting).Err)
+	must.NoError(t, h.drain())
+	c.elect(t0, 2, ids(1, 2))
+	if got := c.await(refused); !errors.Is(got.Err, errNotLeader) || !slices.Equal(c.values(2, t0), []string{"before"}) {
+		t.Errorf("got %+v, and the next leader has %q", got, c.values(2, t0))
+	}
+}
+
+// produceNextToADrain sends one request whose first part waits for a follower, and whose second part meets a drain.
+func produceNextToADrain(t *testing.T) (*testCluster, <-chan []AppendResult) {
+	c := newTestCluster(t, 2, unhurried)
+	c.elect(t0, 1, ids(1, 2), 1)
+	c.elect(t1, 1, ids(1, 2), 1)
+	m := c.brokers[1].manager
+	must.NoError(t, m.partitions.get(t1).drain())
+	done := make(chan []AppendResult, 1)
+	m.Append(AppendRequest{
+		Parts: []AppendPart{{TP: t0, Records: batchOf("stored")}, {TP: t1, Records: batchOf("refused")}},
+		Acks:  AcksAll, Timeout: time.Minute, Origin: commitlog.Client,
+	}, func(results []AppendResult) { done <- results })
+	return c, done
+}
+
+func TestADrainDoesNotShortenTheTimeOfOtherPartitions(t *testing.T) {
+	longtest.Slow(t)
+	c, done := produceNextToADrain(t)
+	h := c.brokers[1].manager.partitions.get(t1)
+	c.eventually("the refusal is due", func() bool {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return h.replica.Waiting() == 0
+	})
+	c.tell(2, t0)
+	if results := <-done; results[0].Err != nil || !errors.Is(results[1].Err, errNotLeader) {
+		t.Errorf("got %+v", results)
+	}
+}
+
+func TestCommittedRecordsAreAcknowledgedAfterTheirReplicaHasMoved(t *testing.T) {
+	c, done := produceNextToADrain(t)
+	c.tell(2, t0)
+	b := c.brokers[1]
+	c.eventually("the first part is committed", func() bool { return c.describe(1, t0).HighWatermark == 1 })
+	b.manager.StopReplica(stopReplica(b.epoch, t0, 1, true))
+	b.manager.StopReplica(stopReplica(b.epoch, t1, 1, true))
+	if results := <-done; results[0].Err != nil || !errors.Is(results[1].Err, errNotLeader) {
+		t.Errorf("got %+v", results)
+	}
+}
