@@ -49,3 +49,16 @@ func TestEveryGuaranteeIsChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestThePromiseForHandoversIsChecked(t *testing.T) {
+	page := files(t, ".md")[filepath.Join("..", "docs", "guarantees.md")]
+	source := strings.Join(slices.Collect(maps.Values(files(t, ".go"))), "")
+	if !strings.Contains(page, "It stores no record twice") {
+		t.Error("the page lacks the promise")
+	}
+	for _, check := range []string{"TestPlannedHandoversDoubleNothing", "TestAHandoverDoublesNothingWithAcksAll", "TestAStopResetsNoConnectionWithAnswers"} {
+		if !strings.Contains(source, "func "+check+"(") {
+			t.Errorf("there is no check %s", check)
+		}
+	}
+}
