@@ -33,7 +33,7 @@ const (
 	onceAndInOrder = "*All* means every acknowledged record, once and in order."
 	survivesDisks  = "a loss of power or disk on fewer than `min.insync.replicas` brokers"
 	asApache       = "it loses or doubles no more"
-	lastMoments    = "the leader freezes or is isolated | its last 50 ms"
+	lastMoments    = "its last 50 ms, plus the new leader's lag"
 )
 
 // The rules, in the order in which an append first meets them.
