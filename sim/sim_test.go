@@ -23,7 +23,7 @@ var seeds = map[string]struct{ usual, long int }{
 
 // does is the work that a run must do, on average.
 var does = map[string]map[string]int{
-	"streaming":    {"records committed": 100, "acknowledged batches": 50, "logs moved": 2, "moments on a full disk": 5, "logs compacted": 1},
+	"streaming":    {"records committed": 100, "acknowledged batches": 50, "logs moved": 2, "moments on a full disk": 5, "bytes removed by compaction": 100},
 	"guarantees":   {"records committed": 100, "mishaps": 1},
 	"sequences":    {"records committed": 100, "promised writes": 20},
 	"tiering":      {"records committed": 100, "local starts moved": 3, "remote reads": 2, "remote segments deleted": 1},

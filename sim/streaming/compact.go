@@ -17,7 +17,7 @@ func (c *config) compactsTopic(name string) bool {
 	return c.compacts && ofProducers(name) || c.compactsTransactions && name == transactional
 }
 
-// compact runs the cleaner, and counts the logs from which it has removed something.
+// compact runs the cleaner, and counts what it has removed.
 func (b *broker) compact() {
 	logs := b.logs.All()
 	sizes := make([]int64, len(logs))
@@ -26,9 +26,7 @@ func (b *broker) compact() {
 	}
 	b.logs.Compact()
 	for i, l := range logs {
-		if l.Size() < sizes[i] {
-			b.w.Counts["logs compacted"]++
-		}
+		b.w.Counts["bytes removed by compaction"] += int(max(sizes[i]-l.Size(), 0))
 	}
 }
 
