@@ -107,7 +107,7 @@ var named = []*schedule{
 	},
 	{
 		name: "handover", brokers: 3, members: 1, replicas: 3, minInsync: 2, rights: noAuthorizer,
-		clients: []*client{librdkafkaAcks1, javaAcks1},
+		clients: []*client{librdkafkaAcks1, javaAcks1, librdkafkaDefaults},
 		steps: []rig.Step{
 			do(narrow, 0, b2), do(burst, 1000, b2), do(handOver, 2000), do(rig.Settle, 0),
 			do(narrow, 0, b3), do(burst, 1000, b2), do(rig.Stop, 0, b3), do(rig.Start, 0, b3), do(rig.Settle, 0),
