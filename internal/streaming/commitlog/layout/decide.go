@@ -221,6 +221,8 @@ func (d *decision) believedRuns(s Segment, later []Segment) []Run {
 		believed = d.plan.Gaps && nextWithoutGap != later[0].Base && last.Next <= later[len(later)-1].Base && d.listedSize(later[0].Base) == 0
 	case point.Known && (last.Next == point.Offset || last.First == point.Offset):
 		believed = true
+	case len(others.runs) > 0 && max(others.end(), d.LogStart.Offset) < point.Offset && point.Offset < last.First:
+		believed = false // the log once ended within the gap, so a batch did
 	default:
 		believed = d.plan.Gaps && nextWithoutGap != point.Offset
 	}
