@@ -152,11 +152,7 @@ func drawSites(seed uint64, scale float64) (c sitesConfig, all []engine.Action) 
 		c.ofSource.tier.totalMs, c.ofSource.tier.totalBytes = -1, -1
 	}
 	if c.failsOver && rng.IntN(2) == 0 {
-		late := engine.Action{At: between(2*time.Second, 4*time.Second), Kind: "markers", For: duration}
-		if rng.IntN(3) == 0 { // with other faults, the failover's time is seldom later than the commit anyway
-			return c, []engine.Action{late}
-		}
-		all = append(all, late)
+		all = append(all, engine.Action{At: between(2*time.Second, 4*time.Second), Kind: "markers", For: duration})
 	}
 	return c, append(all, siteFaults.Regular(seed, 2*time.Second, duration)...)
 }
