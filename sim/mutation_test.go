@@ -18,6 +18,7 @@ const (
 	inGroup       = "internal/streaming/group/"
 	inHost        = "internal/streaming/statemachine/host/"
 	inTxn         = "internal/streaming/txn/"
+	inRegistry    = "internal/streaming/registry/"
 	inBroker      = "internal/streaming/broker/"
 	inCompaction  = "internal/streaming/compaction/"
 	inHealth      = "internal/streaming/health/"
@@ -40,6 +41,7 @@ func TestMutations(t *testing.T) {
 		mutant.List{Package: "streaming", World: "standby", Bugs: standbyBugs, Unproved: []string{"source-written"}},
 		mutant.List{Package: "streaming", World: "guarantees", Bugs: guaranteeBugs},
 		mutant.List{Package: "streaming", World: "streaming", Bugs: machineBugs},
+		mutant.List{Package: "streaming", World: "streaming", Bugs: ruleBugs},
 		mutant.List{Package: "streaming", World: "tiering", Bugs: tieringBugs},
 		mutant.List{Package: "streaming", World: "orphans", Bugs: orphanBugs},
 		mutant.List{Package: "streaming", World: "aging", Bugs: agingBugs},

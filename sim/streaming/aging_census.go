@@ -121,7 +121,9 @@ func (l *lifetime) census() census {
 		}
 		c.noteStored("the object store", 0, slices.Collect(maps.Keys(w.bucket.Objects())))
 		c.note("sessions", inEntries, w.ensemble.machine.SessionCount())
-		c.noteMemory(w.ensemble.watches)
+		for _, s := range w.ensemble.sessions {
+			c.noteMemory(s.watches)
+		}
 		for _, b := range w.brokers {
 			c.noteFolder(b, "/")
 			if unseen := b.owners.unseen(c.noteMemory(b.serving)); len(unseen) > 0 {

@@ -67,6 +67,7 @@ func (w *world) restoreEnsemble(age time.Duration) {
 		}
 		w.ensemble.restore(copied)
 		w.check.returned(copied)
+		w.changes.forget()
 		w.restartClients()
 	})
 }
@@ -97,7 +98,7 @@ func (c *ensemble) copy() *backup {
 		epoch: c.w.check.epoch, states: map[*partitionTruth][]cluster.PartitionState{},
 	}
 	for id, s := range c.sessions {
-		copied.sessions[id] = &zkSession{id: id, broker: s.broker, timeout: s.timeout}
+		copied.sessions[id] = &zkSession{id: id, broker: s.broker, timeout: s.timeout, watches: watch.New[jute.SessionID]()}
 	}
 	for _, p := range c.w.check.parts {
 		copied.states[p] = slices.Clone(p.states) // another copy may be restored before this one
@@ -114,7 +115,7 @@ func (c *ensemble) restore(copied *backup) {
 		}
 		*machine = restored
 	}
-	c.watches, c.sessions, c.order = watch.New[jute.SessionID](), maps.Clone(copied.sessions), copied.order
+	c.sessions, c.order = maps.Clone(copied.sessions), copied.order
 	for _, s := range c.sessions {
 		s.heard = c.w.Now()
 	}

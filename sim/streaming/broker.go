@@ -477,6 +477,7 @@ func (b *broker) serveBroker(request kmsg.Request, clientID string, connection u
 	b.serveOn(connection, request, clientID, func(response kmsg.Response, err error) {
 		if err == nil && response.(*kmsg.LeaderAndISRResponse).ErrorCode == 0 {
 			b.noteNamed(named)
+			b.w.changes.hosted(b)
 		}
 		reply(response, err)
 	})

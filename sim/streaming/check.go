@@ -1061,7 +1061,7 @@ func (w *world) settled() bool {
 			if d, _ := w.brokers[id-1].rep.Describe(p.tp); int(d.HighWatermark) != length {
 				return false
 			}
-			if log := p.logOf(w.brokers[id-1]); log == nil || log.Config().FileDeleteDelayMs != w.topicConfig(p.tp.Topic).FileDeleteDelayMs {
+			if p.logOf(w.brokers[id-1]) == nil {
 				return false
 			}
 		}

@@ -14,7 +14,8 @@
 // # What is a model
 //
 // The ensemble is a single machine that applies each request immediately; package sim/coordination
-// simulates ensembles. A second machine gets the same entries, encoded, and sometimes a snapshot.
+// simulates ensembles. A second machine gets the same entries, encoded, and sometimes a snapshot. Of a topic's
+// settings, one is stored in the ensemble, and represents all. Topics are created and grown without a broker.
 //
 // Connections, the ZooKeeper client and the sender of a controlled shutdown are models. The clients
 // are small: idempotent producers that keep five batches in flight and retry forever (the sequence
@@ -96,12 +97,14 @@
 // Clocks. The wall clock of a broker is off by up to minutes, and up to 5 % fast or slow.
 //
 // Sessions. A session expires if the ensemble has not heard from the broker for the timeout,
-// soon after most kills, when the controller asks for it, and sometimes without a reason.
+// soon after most kills, when the controller asks for it, and sometimes without a reason. Its member can lag: then
+// its reads and watches see no change until it syncs or writes. A write can arrive seconds after its timeout.
 //
 // Administrators. In some runs they delete records, up to the middle of a batch, and add replicas
-// afterwards. In some they change the configuration of topics, also while a broker reads it to take
-// a role; some of these reads fail. In a third of the runs they create a topic, add partitions,
-// delete it, and create it again with the same name, while its clients continue.
+// afterwards. In some they change settings, rights and quotas through any broker, and settings also while a broker
+// reads them to take a role; some of these reads fail. In a third of the runs they create a topic, add partitions,
+// delete it, and create it again with the same name, while its clients continue. The deletion may be sent to a
+// controller that has been replaced.
 //
 // Compaction. In a quarter of the runs, the producers' topics are compacted, by each broker at its own
 // times. A producer's records are the rows of a table. Only records that a committed one has replaced
@@ -133,6 +136,12 @@
 //	epoch-fence            a request for a leader epoch is answered only by the leader of that epoch
 //	isr-by-controller      only the current controller writes partition states, and a leader's ISR is one
 //	                       that was written
+//	unfenced-write         ... and only the current controller marks a topic for deletion
+//	change-lost            an acknowledged change of a topic, setting, right or quota is in the ensemble
+//	change-undone          ... and no write of a request that had ended before replaces it
+//	change-unapplied       ... and in the end, every broker applies what the ensemble has
+//	default-settings       a broker hosts no partition without the settings of its topic
+//	syncs-per-request      the syncs of a request do not grow with its reads
 //	live-controller        a controller is deposed only if its process has died
 //	writes-pause           a partition with enough in-sync replicas in a healthy majority takes writes within the
 //	                       times of docs/guarantees.md

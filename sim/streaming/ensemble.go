@@ -2,6 +2,7 @@ package streaming
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -16,12 +17,11 @@ import (
 )
 
 // ensemble represents ZooKeeper: one machine that applies each request immediately. The twin
-// gets the same entries.
+// gets the same entries. lag.go has the faults of a session's member.
 type ensemble struct {
 	w         *world
 	machine   *znode.Machine
 	twin      *znode.Machine
-	watches   *watch.Table[jute.SessionID]
 	sessions  map[jute.SessionID]*zkSession
 	order     []jute.SessionID // of sessions, by age
 	lastID    jute.SessionID
@@ -42,6 +42,9 @@ type zkSession struct {
 	delivered int // how many of events have been handed to the broker
 	sending   bool
 	unclosed  bool // its process has ended, and no packet has told the ensemble
+	watches   *watch.Table[jute.SessionID]
+	syncs     int // of requests; a look at one znode syncs on its path
+	memberFaults
 }
 
 // connected reports whether the process of a session runs.
@@ -49,7 +52,7 @@ func (s *zkSession) connected() bool { return s.broker.up && s.broker.session ==
 
 func newEnsemble(w *world) *ensemble {
 	c := &ensemble{
-		w: w, machine: znode.New(), twin: znode.New(), watches: watch.New[jute.SessionID](),
+		w: w, machine: znode.New(), twin: znode.New(),
 		sessions: map[jute.SessionID]*zkSession{}, lastID: 0x100,
 	}
 	if lossy := rand.New(rand.NewPCG(w.Seed, 0x105e)); lossy.IntN(3) == 0 {
@@ -84,8 +87,12 @@ func (c *ensemble) apply(request znode.Request) (result znode.Result) {
 		c.compare()
 	}
 	result.Events = nil
-	for _, event := range fired {
-		c.fire(event)
+	for _, id := range c.order {
+		if s := c.sessions[id]; s.view != nil {
+			s.behind = append(s.behind, appliedEntry{entry, fired})
+		} else {
+			c.fire(s, fired)
+		}
 	}
 	c.w.check.treeChanged(fired)
 	return result
@@ -99,29 +106,36 @@ func (c *ensemble) compare() {
 	if !c.w.OneIn(3) {
 		return
 	}
-	snapshot := c.machine.Freeze()
-	var stored bytes.Buffer
-	if _, err := snapshot.WriteTo(&stored); err != nil {
-		c.w.Fail("identical-state", "snapshot: %v", err)
-	}
-	snapshot.Close()
-	restored, err := znode.Restore(&stored)
-	if err != nil {
-		c.w.Fail("identical-state", "restore: %v", err)
-	}
-	c.twin = restored
+	c.twin = c.clone()
 	if a, b := c.machine.Checksum(), c.twin.Checksum(); a != b {
 		c.w.Fail("identical-state", "a restored snapshot differs after %d entries: %x and %x", c.entries, a, b)
 	}
 }
 
-func (c *ensemble) fire(event znode.Event) {
-	for _, id := range c.watches.Fire(nil, event.Type, event.Path) {
-		if s := c.sessions[id]; s != nil {
-			s.events = append(s.events, zkclient.Event{Type: event.Type, Path: event.Path, Zxid: event.Zxid})
-			if s.broker.zk != nil && s.broker.session == id {
-				c.deliver(s, s.broker.zk)
-			}
+// clone returns a machine that is restored from a snapshot.
+func (c *ensemble) clone() *znode.Machine {
+	snapshot := c.machine.Freeze()
+	defer snapshot.Close()
+	var stored bytes.Buffer
+	if _, err := snapshot.WriteTo(&stored); err != nil {
+		c.w.Fail("identical-state", "snapshot: %v", err)
+	}
+	restored, err := znode.Restore(&stored)
+	if err != nil {
+		c.w.Fail("identical-state", "restore: %v", err)
+	}
+	return restored
+}
+
+// fire sends a session those events for which it has a watch.
+func (c *ensemble) fire(s *zkSession, events []znode.Event) {
+	for _, event := range events {
+		if len(s.watches.Fire(nil, event.Type, event.Path)) == 0 {
+			continue
+		}
+		s.events = append(s.events, zkclient.Event{Type: event.Type, Path: event.Path, Zxid: event.Zxid})
+		if s.broker.zk != nil && s.broker.session == s.id {
+			c.deliver(s, s.broker.zk)
 		}
 	}
 }
@@ -133,7 +147,7 @@ func (c *ensemble) newSession(b *broker) jute.SessionID {
 	c.apply(znode.Request{
 		Kind: znode.KindCreateSession, Session: id, TimeoutMs: int32(c.w.config.sessionTimeout.Milliseconds()), Password: []byte("secret"), Owner: 1,
 	})
-	c.sessions[id] = &zkSession{id: id, broker: b, heard: c.w.Now(), timeout: c.w.config.sessionTimeout}
+	c.sessions[id] = &zkSession{id: id, broker: b, heard: c.w.Now(), timeout: c.w.config.sessionTimeout, watches: watch.New[jute.SessionID]()}
 	c.order = append(c.order, id)
 	return id
 }
@@ -143,7 +157,6 @@ func (c *ensemble) expire(s *zkSession, why string) {
 	c.w.Trace("session", "0x%x of broker %d ends: %s", s.id, s.broker.id, why)
 	delete(c.sessions, s.id)
 	c.order = slices.DeleteFunc(c.order, func(id jute.SessionID) bool { return id == s.id })
-	c.watches.RemoveAll(s.id)
 	c.apply(znode.Request{Kind: znode.KindExpire, Session: s.id, Generation: 1})
 	c.w.check.sessionEnded(s.id)
 }
@@ -209,17 +222,22 @@ func (s store) DoAll(_ context.Context, ops []zkclient.Op) []zkclient.Result {
 }
 
 func (s store) carryOut(op zkclient.Op) zkclient.Result {
-	if s.c.sessions[s.id] == nil {
+	session := s.c.sessions[s.id]
+	if session == nil {
 		return zkclient.Result{Err: zkclient.ErrSessionExpired}
 	}
 	body := op.AppendBody(nil)
 	switch op.Code {
 	case jute.OpSync:
+		if op.Path == registry.PathBrokers {
+			session.syncs++
+		}
+		s.c.catchUp(session)
 		return zkclient.Result{}
 	case jute.OpGetData, jute.OpExists, jute.OpGetChildren2:
-		reply, code, reg := s.c.machine.HandleRead(op.Code, body, openAuth, s.id)
+		reply, code, reg := cmp.Or(session.view, s.c.machine).HandleRead(op.Code, body, openAuth, s.id)
 		if reg.Kind != watch.None {
-			s.c.watches.Add(reg.Kind, strings.Clone(reg.Path), s.id)
+			session.watches.Add(reg.Kind, strings.Clone(reg.Path), s.id)
 		}
 		result := op.DecodeReply(code, slices.Clone(reply))
 		if owner := s.c.sessions[result.Stat.EphemeralOwner]; owner != nil && s.c.w.config.presence {
@@ -237,8 +255,12 @@ func (s store) carryOut(op zkclient.Op) zkclient.Result {
 	}
 	result := s.c.apply(znode.Request{Kind: znode.KindOp, Session: s.id, Generation: 1, Op: op.Code, Body: body, Auth: openAuth})
 	reply := op.DecodeReply(result.Code, slices.Clone(result.Reply))
+	s.c.catchUp(session) // its member answers a write when it has applied it
+	if reply.Err == nil {
+		s.c.w.changes.written(session, op)
+	}
 	if last := len(op.Ops) - 1; last > 0 && reply.Err == nil && op.Ops[last].Path == registry.PathControllerEpoch {
-		s.c.w.check.controllerElected(s.c.sessions[s.id], string(op.Ops[last].Data), op.Ops[0].Code == jute.OpDelete)
+		s.c.w.check.controllerElected(session, string(op.Ops[last].Data), op.Ops[0].Code == jute.OpDelete)
 	}
 	return reply
 }

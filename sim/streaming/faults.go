@@ -46,8 +46,8 @@ var usage = engine.Faults[*world]{
 	{Kind: actTopic, Do: func(w *world, a engine.Action) { w.changeTopic(a.Rand()) }},
 	// Records of partition Who are deleted.
 	{Kind: actTrim, Do: func(w *world, a engine.Action) { w.trim(w.check.parts[a.Who], a.Rand()) }},
-	// The configuration of all topics changes.
-	{Kind: actConfig, Do: func(w *world, _ engine.Action) { w.reconfigure(nil) }},
+	// Some settings, rights or quotas are changed, each through another broker.
+	{Kind: actConfig, Do: func(w *world, a engine.Action) { w.changes.administer(a.Rand()) }},
 	// Group member Who halts for a while; with Flag it leaves the group.
 	{Kind: actMember, Do: func(w *world, a engine.Action) { w.members[a.Who].haltFor(a.For, a.Flag) }},
 	// The process of transactional producer Who ends, and another one starts after a while; with Flag
@@ -168,6 +168,18 @@ var faults = engine.Faults[*world]{
 	{Kind: "backup", Every: 6 * time.Second, Longest: 4 * time.Second, Do: func(w *world, a engine.Action) { w.restoreEnsemble(a.For) }},
 	// A copy of broker Who starts next to it.
 	{Kind: "clone", Every: 6 * time.Second, Do: func(w *world, a engine.Action) { w.broker(a).clone() }},
+	// The member of the ensemble that broker Who uses lags for a while; with Flag, that of each broker.
+	{Kind: "lag", Every: time.Second, Longest: 1500 * time.Millisecond, Do: func(w *world, a engine.Action) {
+		for _, b := range w.brokers {
+			if a.Flag || b == w.broker(a) {
+				w.ensemble.lag(b, a.For)
+			}
+		}
+	}},
+	// The next write of broker Who reaches the ensemble after a while; with Flag, its next change with a notification.
+	{Kind: "late-write", Every: time.Second, Longest: 2 * time.Second, Do: func(w *world, a engine.Action) {
+		w.ensemble.delayWrite(w.broker(a), a.For, a.Flag)
+	}},
 	// Questions about transactions fail for a while.
 	{Kind: "unverified", Every: time.Second, Longest: time.Second, Do: func(w *world, a engine.Action) { w.unverified = w.Now() + a.For }},
 }
@@ -289,6 +301,7 @@ func (w *world) heal() {
 	w.Trace("heal", "the faults are over")
 	w.Calm = true
 	clear(w.network.cut)
+	w.ensemble.heal()
 	for _, b := range w.brokers {
 		b.dieAt, b.onStart = 0, nil
 		b.diskFault.badSync, b.diskFault.fullUntil = false, 0

@@ -27,11 +27,18 @@ type zkClient struct {
 // noShutdown has the methods of a client that only Broker.Shutdown calls, which is not simulated. They panic.
 type noShutdown struct{ registration.Client }
 
+// noAnswer is the result of something that the ensemble does not answer.
+type noAnswer struct{}
+
 // askEnsemble has a loop wait until something has run at the ensemble. After an error it may have run, or
 // may run later.
 func (b *broker) askEnsemble(ctx context.Context, do func() any) (any, error) {
 	answer, err := b.await(ctx, func(done func(any, error)) {
-		b.zk.call(300*time.Millisecond, func(reply func(any)) { reply(do()) }, done)
+		b.zk.call(300*time.Millisecond, func(reply func(any)) {
+			if answer := do(); answer != (noAnswer{}) {
+				reply(answer)
+			}
+		}, done)
 	})
 	if errors.Is(err, errTimeout) {
 		err = zkclient.ErrConnectionLoss
@@ -136,14 +143,19 @@ func (c *zkClient) send(ctx context.Context, ops []zkclient.Op) ([]zkclient.Resu
 		writer = b.serving.Controller.Epoch()
 	}
 	believed := maps.Clone(b.believed)
-	answer, err := b.askEnsemble(ctx, func() any {
-		w.ensemble.hear(c.id)
+	carryOut := func() []zkclient.Result {
 		if w.config.silenceTimeout > 0 {
 			w.noteReports(ops)
 		}
 		w.check.writer, w.check.believed = writer, believed
 		defer func() { w.check.writer = 0 }()
 		return store{w.ensemble, c.id}.DoAll(ctx, ops)
+	}
+	answer, err := b.askEnsemble(ctx, func() any {
+		if w.ensemble.hear(c.id) && w.ensemble.withholds(w.ensemble.sessions[c.id], ops, func() { carryOut() }) {
+			return noAnswer{}
+		}
+		return carryOut()
 	})
 	if err != nil {
 		return nil, err

@@ -33,6 +33,7 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 			ZooKeeperSessionTimeout: w.config.sessionTimeout, ZooKeeperConnectionTimeout: 5 * time.Second, ZooKeeperRequestMaxBytes: jute.DefaultMaxBuffer,
 			AutoLeaderRebalance: true, LeaderImbalancePerBroker: 10, LeaderImbalanceCheckInterval: w.Between(time.Second, 3*time.Second),
 			DeleteTopics: true, ControllerSocketTimeout: 400 * time.Millisecond, RequestTimeout: 500 * time.Millisecond,
+			ACLs: w.config.reconfigures, AllowWithoutACL: true, QuotaSamples: keys.DefaultBroker().QuotaSamples, QuotaSample: keys.DefaultBroker().QuotaSample,
 			SilenceTimeout: w.config.silenceTimeout, ElectionReplicaWait: replicaWait,
 			FetchMaxBytes: 5000, MaxFetchSessions: 8, MessageMaxBytes: messageMaxBytes, Tiering: w.config.tier.Config,
 
@@ -46,7 +47,7 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 		},
 		Surroundings: streaming.Surroundings{
 			NewRunner: func() background.Runner { return countingRunner{background.NewStepped(b.clock, loops), owners} },
-			Network:   peersOf{b}, Ping: peersOf{b}.ping,
+			Network:   peersOf{b}, Ping: peersOf{b}.ping, StoreTimeout: 400 * time.Millisecond,
 			Reconnect: func(cluster.Endpoint) {}, // simulated connections time out by themselves
 			UUID: func() (uuid [16]byte) {
 				w.uuids++
@@ -86,11 +87,13 @@ func (b *broker) replicationConfig() replication.Config {
 	return replication.Config{
 		Logs:           b.logs,
 		TopicConfig:    b.readTopicConfig,
+		SyncEnsemble:   func() error { return b.serving.SyncEnsemble() },
 		ConfirmSession: b.confirmSession,
 		Settings:       settings, FollowerSilenceMax: min(b.w.config.lagTime/3, time.Second), PauseLimit: pauseLimit, Logger: b.logger(),
 	}
 }
 
+// topicConfig has the settings that fit a run. They replace the defaults of a broker.
 func (w *world) topicConfig(topic string) commitlog.LogConfig {
 	config := commitlog.DefaultLogConfig()
 	config.MinInsyncReplicas = int32(w.config.minISROf(topic))
@@ -100,7 +103,6 @@ func (w *world) topicConfig(topic string) commitlog.LogConfig {
 	}
 	config.IndexIntervalBytes = 200
 	config.RetentionMs = -1
-	config.FileDeleteDelayMs += w.configured // any setting would do to tell configurations apart
 	if w.config.durable {
 		config.FlushMessages = 1
 	}

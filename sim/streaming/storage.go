@@ -1,7 +1,6 @@
 package streaming
 
 import (
-	"context"
 	"errors"
 	"io/fs"
 	"math/rand/v2"
@@ -221,34 +220,16 @@ func (b *broker) deleteRecords(tp cluster.TopicPartition, before int) {
 	b.step(func() { b.rep.DeleteRecords(parts, 500*time.Millisecond, func([]replication.DeleteRecordsResult) {}) })
 }
 
-// reconfigure changes the configuration of all topics and informs the brokers: one immediately, the
-// others soon.
-func (w *world) reconfigure(now *broker) {
-	w.configured++
-	for _, b := range w.brokers {
-		delay := w.Between(time.Millisecond, 100*time.Millisecond)
-		if b == now {
-			delay = 0
-		}
-		if b.up {
-			w.inProcess(b, delay, func() { b.loops.Go(b.rep.UpdateTopicConfigs) })
-		}
-	}
-}
-
 // readTopicConfig is a broker's read of a topic's configuration.
 func (b *broker) readTopicConfig(topic string) (commitlog.LogConfig, error) {
 	w := b.w
-	answer, err := b.await(context.Background(), func(done func(any, error)) {
-		b.zk.call(100*time.Millisecond, func(reply func(any)) { reply(w.topicConfig(topic)) }, done)
-	})
+	stored, err := b.serving.TopicLog(topic)
 	if err == nil && w.Now() < b.noConfigUntil && !w.Calm {
 		err = errTimeout
 	}
-	if err != nil {
-		return commitlog.LogConfig{}, err
-	}
-	return answer.(commitlog.LogConfig), nil
+	config := w.topicConfig(topic)
+	config.FileDeleteDelayMs = stored.FileDeleteDelayMs // see settingKey
+	return config, err
 }
 
 // disturbRoles is called when a broker gets a LeaderAndIsr, before it reads the configurations of
@@ -262,6 +243,6 @@ func (b *broker) disturbRoles() {
 	case 0:
 		b.noConfigUntil = w.Now() + w.Between(0, 2*time.Second)
 	case 1:
-		w.After(w.Between(0, 5*time.Millisecond), func() { w.reconfigure(b) })
+		w.After(w.Between(0, 5*time.Millisecond), w.changes.configureAll)
 	}
 }

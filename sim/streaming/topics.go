@@ -24,15 +24,13 @@ func (w *world) changeTopic(rng *rand.Rand) {
 	p := w.check.live[disposableAt(0)]
 	switch {
 	case p == nil:
+		w.changes.disturb(rng)
 		w.createTopic(disposable, 1+rng.IntN(disposablePartitions-1))
-	case p.deleting, !w.controllerKnows(p): // on its way out; or in, and the controller refuses
+	case p.deleting, len(w.controllersOf(p)) == 0: // on its way out; or in, and the controller refuses
 	case rng.IntN(3) == 0:
 		w.growTopic()
 	default:
-		w.Trace("delete", "topic %s", disposable)
-		if err := w.ensemble.as(w.admin).MarkTopicsDeleted(context.Background(), []string{disposable})[0]; err != nil {
-			panic(err)
-		}
+		w.changes.delete(p, rng)
 	}
 	for number := range disposablePartitions {
 		if tp := disposableAt(number); w.check.live[tp] != nil {
@@ -41,34 +39,33 @@ func (w *world) changeTopic(rng *rand.Rand) {
 	}
 }
 
-// controllerKnows reports whether a broker is the controller and knows the topic.
-func (w *world) controllerKnows(p *partitionTruth) bool {
-	return slices.ContainsFunc(w.brokers, func(b *broker) bool {
+// controllersOf returns the brokers that act as the controller and know the topic. Some may have been replaced.
+func (w *world) controllersOf(p *partitionTruth) []*broker {
+	return slices.DeleteFunc(slices.Clone(w.brokers), func(b *broker) bool {
 		if !b.controls() {
-			return false
+			return true
 		}
 		name, found := b.meta.Image().TopicName(p.id)
-		return found && name == p.tp.Topic
+		return !found || name != p.tp.Topic
 	})
 }
 
 // growTopic adds a partition, as CreatePartitions does.
 func (w *world) growTopic() {
-	ctx, reg := context.Background(), w.ensemble.as(w.admin)
-	found, err := reg.TopicAssignments(ctx, []string{disposable}, false)
-	if err != nil {
-		panic(err)
+	count := 0
+	for w.check.live[disposableAt(count)] != nil {
+		count++
 	}
-	assignment := found[disposable]
-	count := len(assignment.Partitions)
 	if count == disposablePartitions || slices.ContainsFunc(w.check.parts, func(p *partitionTruth) bool {
 		return p.tp.Topic == disposable && !p.gone && p.moving
 	}) {
 		return // as a broker refuses it while there is a reassignment
 	}
 	w.Trace("grow", "topic %s to %d partitions", disposable, count+1)
-	assignment.Partitions[int32(count)] = registry.Assignment{Replicas: w.replicasFor(w.topics + count)}
-	if err := reg.AlterTopicAssignment(ctx, disposable, func(stored *registry.TopicAssignment) error { *stored = assignment; return nil }); err != nil {
+	if err := w.ensemble.as(w.admin).AlterTopicAssignment(context.Background(), disposable, func(assignment *registry.TopicAssignment) error {
+		assignment.Partitions[int32(count)] = registry.Assignment{Replicas: w.replicasFor(w.topics + count)}
+		return nil
+	}); err != nil {
 		panic(err)
 	}
 }

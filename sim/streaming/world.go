@@ -39,6 +39,7 @@ type world struct {
 	network          *network
 	bucket           bucket
 	check            *checker
+	changes          *changes
 	admin            jute.SessionID
 	reports          map[string]time.Duration        // see noteReports
 	topics           int                             // created
@@ -46,7 +47,6 @@ type world struct {
 	uuids            uint64                          // of members
 	commits          int                             // of offsets
 	producerIDs      int64                           // of transactional ids
-	configured       int64                           // how often the topics' configuration has changed
 	glances          uint64                          // of the checker
 	unverified       time.Duration                   // until then, questions about transactions can fail
 	damaged          bool                            // some broker's files, at some time
@@ -80,7 +80,7 @@ type config struct {
 	dirs                        int           // log directories of a broker, each on a disk of its own
 	smallDisks                  bool          // see drawDisks
 	trims                       bool          // records are deleted, up to anywhere in a batch
-	reconfigures                bool          // the topics' configuration changes, and cannot always be read
+	reconfigures                bool          // settings, rights and quotas change; settings cannot always be read
 	compacts                    bool          // the producers' topics have cleanup.policy=compact
 	consumers                   int           // of the group that uses the consumer protocol
 	transactors                 int           // producers with a transactional id
@@ -192,6 +192,7 @@ func newCluster(r *engine.Run, id string, c config, of *sites) *world {
 	w := &world{Run: r, config: c, id: id, sites: of, reports: map[string]time.Duration{}, served: map[cluster.TopicPartition]bool{}}
 	w.Trace("config", "%+v", w.config)
 	w.check = newChecker(w)
+	w.changes = newChanges(w)
 	w.network = newNetwork(w)
 	w.ensemble = newEnsemble(w)
 	return w
@@ -212,6 +213,9 @@ func (w *world) live() {
 	w.Advance(w.config.duration, nil)
 	w.heal()
 	w.Advance(w.config.duration+20*time.Second, w.settled)
+	if w.settled() {
+		w.changes.final()
+	}
 	if w.config.tier.Enabled {
 		w.finishTiering()
 	} else {
@@ -338,7 +342,7 @@ func (w *world) createTopic(name string, partitions int) {
 	for p := range partitions {
 		assignment.Partitions[int32(p)] = registry.Assignment{Replicas: w.replicasFor(w.topics + p)}
 	}
-	if err := w.ensemble.as(w.admin).CreateTopics(context.Background(), []registry.NewTopic{{Name: name, Assignment: assignment}})[0]; err != nil {
+	if err := w.changes.create(name, assignment); err != nil {
 		w.Trace("create", "topic %s: %v", name, err)
 	}
 }

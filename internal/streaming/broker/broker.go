@@ -355,7 +355,7 @@ func (b *Broker) startAuthorizer(ctx context.Context) (err error) {
 		return err
 	}
 	b.config.Authorizer = b.authorizer
-	b.background.Loop(b.authorizer.Run)
+	b.background.Go(b.authorizer.Run)
 	return nil
 }
 
@@ -383,6 +383,7 @@ func (b *Broker) startHandlers() {
 	mode := api.Mode{
 		Store:           func() api.Store { return zkmode.Store{Registry: b.registry.Synced()} },
 		ControllerStore: func() api.Store { return zkmode.Store{Registry: b.controller.Registry().Synced()} },
+		StoreTimeout:    b.outside.StoreTimeout,
 		Tokens:          b.tokens, Senders: b.senders, Sizes: b.sizes, Layers: b.dynamic.Layers,
 		Mixed:      zkmode.NewMixedCluster(b.zk),
 		AutoCreate: creator.Create, Advertises: b.wouldAdvertise,
@@ -592,7 +593,7 @@ func (b *Broker) startController() error {
 		b.standby.OnEvent(event)
 	}})
 	b.authorizer.OnEvent(zkclient.Event{}) // for changes since it read the lists
-	b.background.Loop(b.configs.Run)
+	b.background.Go(b.configs.Run)
 	b.standby.Start()
 	b.controller.Start()
 	b.witness.Start()

@@ -9,8 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/process/config"
+	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/broker/api"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/metadata"
@@ -35,8 +38,8 @@ type SteppedConfig struct {
 }
 
 // Stepped is a broker without sockets and goroutines, for the simulator (sim/), which carries the
-// requests and runs the loops. It has no logins, does not follow changes of settings, and must not get
-// the requests of administrators: their handlers start goroutines.
+// requests and runs the loops. It has no logins, and must not get requests that create topics or
+// partitions: their handlers use chance and the real time.
 type Stepped struct {
 	Metadata   *metadata.Cache
 	Replicas   *replication.Stepped
@@ -104,6 +107,20 @@ func (s *Stepped) Clocks(now time.Time) (earliest, latest time.Time) { return s.
 
 // ConfirmSession returns nil if the ensemble still has the broker's registration. A loop calls it.
 func (s *Stepped) ConfirmSession(ctx context.Context) error { return s.broker.session.Confirm(ctx) }
+
+// TopicLog reads the configuration of a topic's logs from the ensemble. A loop calls it.
+func (s *Stepped) TopicLog(topic string) (commitlog.LogConfig, error) {
+	return s.broker.dynamic.TopicLog(topic)
+}
+
+// SyncEnsemble is for replication.Config. A loop calls it.
+func (s *Stepped) SyncEnsemble() error { return s.broker.zk.Sync() }
+
+// Authorizer has the rights that the broker applies.
+func (s *Stepped) Authorizer() access.Authorizer { return s.broker.config.Authorizer }
+
+// Quotas has the limits that the broker applies.
+func (s *Stepped) Quotas() *api.Quotas { return s.broker.quotas }
 
 // ReportLogDirFailure returns when the ensemble has stored the report. A loop calls it.
 func (s *Stepped) ReportLogDirFailure(dir string) { s.broker.reportLogDirFailure(dir) }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"time"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/background"
@@ -24,6 +25,8 @@ type Surroundings struct {
 	UUID      func() [16]byte // group.Config.UUID
 	// OpenSource is standby.Config.Open. Without it, the broker never asks whether its cluster is a standby.
 	OpenSource func(string) source.Network
+	// StoreTimeout is api.Mode.StoreTimeout.
+	StoreTimeout time.Duration
 	registration.Surroundings
 }
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -100,6 +101,7 @@ type node struct {
 	sizes      TopicSizes
 
 	newStore, newControllerStore func() Store // see api.administer
+	storeTimeout                 time.Duration
 }
 
 // The handlers of requests are methods of these types. Each has the parts of the broker that its
@@ -200,7 +202,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 	n := &node{
 		id: p.ID, config: p.Config, metadata: p.Metadata, logger: p.Logger, runner: p.Runner, running: p.Running,
 		quotas: p.Quotas, kafka4: p.Kafka4, standby: p.Standby, wayBack: p.WayBack, authorizer: p.Authorizer, auditLog: p.Audit,
-		newStore: p.Store, newControllerStore: p.ControllerStore,
+		newStore: p.Store, newControllerStore: p.ControllerStore, storeTimeout: cmp.Or(p.StoreTimeout, storeTimeout),
 		layers: p.Layers, autoCreate: p.AutoCreate, senders: p.Senders, mixed: p.Mixed, sizes: p.Sizes,
 	}
 	h := &Handlers{

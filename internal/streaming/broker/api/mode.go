@@ -11,12 +11,12 @@ import (
 	"understudy/internal/streaming/quota"
 )
 
-// storeTimeout bounds how long a request waits for the store.
+// storeTimeout is the default of Mode.StoreTimeout.
 const storeTimeout = 10 * time.Second
 
 // storeContext returns the context for one step of a request in the store.
 func (n *node) storeContext() (context.Context, context.CancelFunc) {
-	return n.runner.WithTimeout(context.Background(), storeTimeout)
+	return n.runner.WithTimeout(context.Background(), n.storeTimeout)
 }
 
 // Mode has everything that depends on where the cluster keeps its metadata. Package zkmode implements it,
@@ -26,6 +26,7 @@ type Mode struct {
 	Store func() Store
 	// ControllerStore is Store for the controller. After its present term, writes fail with NOT_CONTROLLER.
 	ControllerStore func() Store
+	StoreTimeout    time.Duration // of each step of a request in the store; 0: 10 s
 
 	Tokens  Tokens
 	ACLs    ACLs // nil: the broker has no authorizer
