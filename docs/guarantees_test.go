@@ -17,7 +17,8 @@ var guaranteeChecks = map[string][]string{
 	"single links between brokers break":     {"writes-pause", "TestTheBestLinkedBrokerIsTheController"},
 	"a disk is lost":                         {"committed-lost", "waits-for-disk"},
 	"the ensemble is down":                   {"writes-pause", "TestStandingWithoutTheEnsemble"},
-	"all brokers restart":                    {"committed-lost", "no-convergence", "TestARestartNeedsOnlyClusterAction"},
+	"a rolling restart":                      {"committed-lost", "writes-pause", "TestPlannedHandoversDoubleNothing"},
+	"all brokers restart together":           {"committed-lost", "no-convergence", "TestARestartNeedsOnlyClusterAction"},
 	"all lose power, and one does not boot":  {"TestRestarts", "TestEveryShortStory", "TestSurvivorsLeadWithoutTheLastInSyncReplica"},
 	"every replica with all records is lost": {"committed-lost", "TestRestarts", "TestEligibleReplicaLeads", "TestAReplicaThatLostPowerWaitsForOneThatOutlastedIt"},
 

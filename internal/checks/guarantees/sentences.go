@@ -12,7 +12,7 @@ const (
 	linksBreak   Sentence = "| single links between brokers break | all | 10 s |"
 	diskIsLost   Sentence = "| a disk is lost | all | under 1 s |"
 	ensembleDown Sentence = "| the ensemble is down | all | no pause, but a failed leader is not replaced |"
-	allRestart   Sentence = "| all brokers restart | all | until they run |"
+	allRestart   Sentence = "| all brokers restart together | all | until they run |"
 	oneStaysDown Sentence = "until the others have run for 10 s, and its 18 s session has ended"
 
 	needsInSync   Sentence = "`min.insync.replicas` of the partition's in-sync replicas are in that majority."
@@ -21,11 +21,11 @@ const (
 	ensembleElects Sentence = "| the ensemble's leader fails with it | up to 1 s more |"
 	answeredLate   Sentence = "| it has answered late in the last minute | up to 3 s more |"
 	noMajority     Sentence = "| no majority is left, as with one of two brokers | 18 s, as in Kafka |"
-	leaderIsAhead  Sentence = "| all followers lag behind `acks=1` | 18 s more, also for `acks=all` |"
+	leaderIsAhead  Sentence = "| `acks=1` has put it half a second ahead of all followers | 18 s more, also for `acks=all` |"
 
-	waitsAWhile     Sentence = "a partition waits only 10 to 60 s for a missing replica."
+	waitsAWhile     Sentence = "| any others | 10 s if `min.insync.replicas` are back, otherwise 60 s |"
 	waitsForTheLast Sentence = "If the leader then fails, too, that follower may lack acknowledged records. It is not elected"
-	waitsForADisk   Sentence = "If the in-sync replicas that are back have lost their disks, bring back another, or run an unclean election."
+	waitsForADisk   Sentence = "| have lost their disks | without a limit;"
 )
 
 // The sentences that allow losses.
@@ -33,7 +33,7 @@ const (
 	uncleanElection Sentence = "An *unclean election* makes a replica the leader although it may lack acknowledged records, and gives those up."
 	allCopiesLost   Sentence = "| every replica with all records is lost | what the others have |"
 	allLosePower    Sentence = "a power failure of all replicas can lose the last second"
-	orderUnknown    Sentence = "the partition continues after its wait. It can then lack the last second before the loss of power"
+	orderUnknown    Sentence = "`acks=all` can lose that second although only one broker has lost power."
 
 	onlyIfCopied   Sentence = "a failover, if the new leader has copied it"
 	onlyIfCaughtUp Sentence = "a planned handover, if the followers catch up within 20 s"
