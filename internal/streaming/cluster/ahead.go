@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // AheadTag is a tagged field of a partition in AlterPartition: PartitionState.AheadOf, as 32-bit integers in big-endian
@@ -38,3 +40,28 @@ const (
 	DrainTimestamp = -1010
 	DrainLease     = 3 * time.Second
 )
+
+// CallOffTimestamp ends a drain before its lease does, because its election will not be held.
+const CallOffTimestamp = -1012
+
+// DrainID tells apart the drains of a partition, which can overlap.
+type DrainID uint64
+
+// FinalDrain cannot be called off.
+const FinalDrain DrainID = 0
+
+// DrainTag is a tagged field of a ListOffsets request: the DrainID, in big-endian order.
+const DrainTag = 10035
+
+// AddTo sets DrainTag.
+func (id DrainID) AddTo(tags *kmsg.Tags) {
+	tags.Set(DrainTag, binary.BigEndian.AppendUint64(nil, uint64(id)))
+}
+
+// DrainIn reads DrainTag. Without it, the drain is final.
+func DrainIn(tags *kmsg.Tags) DrainID {
+	if value, _ := Tagged(tags, DrainTag); len(value) == 8 {
+		return DrainID(binary.BigEndian.Uint64(value))
+	}
+	return FinalDrain
+}

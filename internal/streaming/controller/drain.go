@@ -15,6 +15,10 @@ import (
 
 // startDrain is the shell's part of handover.go. request is the item of the present step.
 func (c *Controller) startDrain(drain *Drain, request *item) {
+	if drain.id == cluster.FinalDrain {
+		c.drains++
+		drain.id = cluster.DrainID(c.fence.Epoch)<<32 | cluster.DrainID(c.drains)
+	}
 	next := item{event: drain, epoch: c.fence.Epoch}
 	if drain.replies {
 		next.reply, next.refuse, request.reply = request.reply, request.refuse, nil
@@ -46,7 +50,7 @@ func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.Contr
 			leader := drain.leaders[i]
 			leader.lags = false
 			if !leader.fails && len(of(leader)) > 0 {
-				leader.lags, leader.fails = c.askToDrain(ctx, leader, askLogs(of(leader), cluster.DrainTimestamp))
+				leader.lags, leader.fails = c.askToDrain(ctx, leader, drain.id, askLogs(of(leader), cluster.DrainTimestamp))
 			}
 		})
 		if !slices.ContainsFunc(drain.leaders, func(leader *drainedLeader) bool { return leader.lags }) {
@@ -56,8 +60,18 @@ func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.Contr
 	}
 }
 
+// callOff asks once. If that fails, the lease ends the drain.
+func (c *Controller) callOff(ctx context.Context, off CallOff) {
+	leader := &drainedLeader{broker: off.leader}
+	c.askToDrain(ctx, leader, off.drain, askLogs(off.parts, cluster.CallOffTimestamp))
+	if leader.client != nil {
+		leader.client.Close()
+	}
+}
+
 // askToDrain has a connection of its own, so that it delays no LeaderAndIsr.
-func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, request *kmsg.ListOffsetsRequest) (lags, fails bool) {
+func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, id cluster.DrainID, request *kmsg.ListOffsetsRequest) (lags, fails bool) {
+	id.AddTo(&request.UnknownTags)
 	ctx, cancel := c.runner.WithTimeout(ctx, drainAnswerMax)
 	defer cancel()
 	if leader.client == nil {

@@ -12,7 +12,7 @@ import (
 	"understudy/internal/streaming/registry"
 )
 
-// Effects has the work for the shell, in this order: Logs, Channels, Sends, Replies, Drains. If there are
+// Effects has the work for the shell, in this order: Logs, Channels, Sends, Replies, CallOffs, Drains. If there are
 // Ops, the shell then executes them as one batch with fenced writes, and calls Complete before any
 // other Step. If Resign is not nil, the controller must resign for this reason, and there are no
 // Ops.
@@ -22,6 +22,7 @@ type Effects struct {
 	Sends    []Send
 	Replies  []kmsg.Response    // to the request of the Step; only one Effects after a Step has it
 	Dead     []cluster.BrokerID // their sessions are to end
+	CallOffs []CallOff
 	Drains   []*Drain
 	Ops      []registry.Op
 	Resign   error

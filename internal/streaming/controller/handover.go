@@ -11,7 +11,8 @@ import (
 
 // An election loses the records with acks=1 that the next leader lacks, and doubles the unanswered ones of producers without
 // idempotence. So before a planned one, the leader drains (cluster.DrainTimestamp). The controller handles other events in
-// that time. A leader that does not answer is replaced as in Kafka.
+// that time. A leader that does not answer is replaced as in Kafka. If an election is no longer possible after its drain, the
+// controller calls the drain off, so that producers do not wait for the end of the lease.
 
 const (
 	// drainMax is a guard: a follower that does not catch up leaves the ISR sooner.
@@ -24,13 +25,22 @@ const (
 
 // Drain asks the shell to drain leaders, and then to pass it to the core as an event.
 type Drain struct {
+	id      cluster.DrainID // the same for all its rounds; set by the shell
 	leaders []*drainedLeader
+	earlier []*drainedLeader // of the rounds before
 	limit   time.Duration
 	replies bool // the reply to the request of the Step comes with that event
 	then    func()
 }
 
 func (*Drain) event() {}
+
+// CallOff asks the shell to end a drain of some partitions that keep their leader.
+type CallOff struct {
+	drain  cluster.DrainID
+	leader cluster.Broker
+	parts  []*partition // the shell reads only their names
+}
 
 type drainedLeader struct {
 	broker      cluster.Broker
@@ -85,15 +95,39 @@ func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) 
 	deadline, elect := s.now.Add(drain.limit), drain.then
 	drain.then = func() {
 		if s.now.Before(deadline) && slices.ContainsFunc(parts(), missed) {
-			s.afterDrain(parts, why, &Drain{limit: deadline.Sub(s.now), replies: drain.replies, then: elect})
+			earlier := slices.Concat(drain.earlier, drain.leaders)
+			s.afterDrain(parts, why, &Drain{id: drain.id, earlier: earlier, limit: deadline.Sub(s.now), replies: drain.replies, then: elect})
 			return
 		}
 		if !s.now.Before(deadline) {
 			s.log(slog.LevelWarn, "followers have not caught up in time: the handover can lose records with acks=1", "partitions", len(drained))
 		}
+		if why != usual { // a leader that stops takes no records again
+			s.callOff(drain, filterPartitions(parts(), func(p *partition) bool { return s.mustDrain(p, why) }))
+		}
 		elect()
 	}
 	s.effects.Drains = append(s.effects.Drains, drain)
+}
+
+// callOff ends a drain for the partitions whose leaders stay. It comes before the elections of the others: one whose
+// write fails may still take effect.
+func (s shared) callOff(drain *Drain, moving []*partition) {
+	settled := map[*partition]bool{}
+	for _, p := range moving {
+		settled[p] = true
+	}
+	for _, leader := range slices.Concat(drain.leaders, drain.earlier) {
+		off := CallOff{drain: drain.id, leader: leader.broker}
+		for _, p := range leader.all {
+			if !settled[p] && p.state.Leader == leader.broker.ID && s.online(p.tp)(p.state.Leader) {
+				off.parts, settled[p] = append(off.parts, p), true
+			}
+		}
+		if len(off.parts) > 0 {
+			s.effects.CallOffs = append(s.effects.CallOffs, off)
+		}
+	}
 }
 
 // existing leaves out the partitions whose deletion has begun during a drain.

@@ -79,3 +79,31 @@ func TestAPartitionThatComesDuringADrainIsDrained(t *testing.T) {
 	}
 	w.wantLeader("after the second", 3)
 }
+
+func TestADrainWithoutAnElectionIsCalledOff(t *testing.T) {
+	for name, test := range map[string]struct {
+		meanwhile func(*world)
+		leader    cluster.BrokerID
+		callOffs  int
+	}{
+		"nothing happens":             {func(*world) {}, 1, 0},
+		"the preferred replica fails": {func(w *world) { w.silence(1) }, 2, 1},
+		"a member cannot be told":     {func(w *world) { w.step(broken("93")) }, 2, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newFailingWorld(t, nil)
+			w.silence(1)
+			w.confirmRoles(2)
+			w.silence()
+			state := w.state("t", 0)
+			w.step(alterRequest(w, 2, state.LeaderEpoch, state.PartitionEpoch, 2, 3, 1))
+			drain := w.core.Step(electLeaders{kmsg.NewPtrElectLeadersRequest()}, w.now).Drains[0]
+			test.meanwhile(w)
+			w.step(drain)
+			w.wantLeader("after the drain", test.leader)
+			if len(w.callOffs) != test.callOffs {
+				t.Errorf("got the call-offs %+v", w.callOffs)
+			}
+		})
+	}
+}

@@ -220,7 +220,7 @@ func (r *reassignments) complete(parts []*partition, done func()) {
 		}
 	}
 	if len(later) > 0 {
-		left := func() []*partition { return r.existing(later) }
+		left := func() []*partition { return filterPartitions(r.existing(later), r.mayEnd) }
 		r.afterDrain(left, moved, &Drain{limit: drainMax, then: func() {
 			for _, p := range later {
 				delete(r.draining, p)

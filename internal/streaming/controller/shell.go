@@ -60,7 +60,8 @@ type Controller struct {
 	incumbent *incumbent // follows the controller; nil if this broker is it, or if it is unknown
 	recorder  *recorder  // of this term; nil unless active
 	later     timers
-	expired   bool // between SessionExpired and the registration after SessionRenewed
+	drains    uint32 // how many it has started
+	expired   bool   // between SessionExpired and the registration after SessionRenewed
 
 	retry      background.Retry // see retryLater
 	takeovers  background.Retry
@@ -370,6 +371,9 @@ func (c *Controller) perform(effects Effects, request *item) {
 		if effects.Resign != nil {
 			c.triggerControllerMove(effects.Resign)
 			return
+		}
+		for _, off := range effects.CallOffs {
+			c.runner.Do(func() { c.callOff(ctx, off) })
 		}
 		for _, drain := range effects.Drains {
 			c.startDrain(drain, request)

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -83,6 +84,23 @@ func (r *Replica) TakeReleased(minISR int, released []Released) []Released {
 		}
 		released = append(released, Released{Token: r.waiting.pop().token, Err: err})
 	}
+	return released
+}
+
+// Refused is the offset with which an append waits that a drain has refused. No high watermark reaches it.
+const Refused cluster.Offset = math.MaxInt64
+
+// TakeRefused is TakeReleased for the appends that a drain has refused, when it is over.
+func (r *Replica) TakeRefused(released []Released) []Released {
+	live := r.waiting.entries[r.waiting.first:]
+	first := slices.IndexFunc(live, func(entry ack) bool { return entry.required == Refused })
+	if first < 0 {
+		return released
+	}
+	for _, entry := range live[first:] {
+		released = append(released, Released{Token: entry.token, Err: kerr.NotLeaderForPartition})
+	}
+	r.waiting.entries = slices.Delete(r.waiting.entries, r.waiting.first+first, len(r.waiting.entries))
 	return released
 }
 

@@ -24,9 +24,12 @@ type lead struct {
 	due    cluster.Offset // after the last one that a follower should have by now
 	recent []leadMark     // the later ones, oldest first
 
-	scales      []scale            // of the followers that have lagged recently
-	aheadOf     []cluster.BrokerID // exactly those whose scales are tipped
+	scales  []scale            // of the followers that have lagged recently
+	aheadOf []cluster.BrokerID // exactly those whose scales are tipped
+
+	drain       cluster.DrainID // that has asked last
 	drainsUntil Instant
+	othersUntil Instant // the end of the leases of all other drains
 
 	unrepeatableEnd cluster.Offset // after the last record with acks=all and without idempotence
 }
@@ -136,9 +139,19 @@ func (r *Replica) copiedByISR() cluster.Offset {
 
 // Drain has a leader be Draining until an instant, or until it follows. It reports whether the whole ISR has the records
 // with acks=1, and their producers are answered. The caller excludes appends.
-func (r *Replica) Drain(until Instant) (drained bool) {
-	r.lead.drainsUntil = until
+func (r *Replica) Drain(id cluster.DrainID, until Instant) (drained bool) {
+	if id != r.lead.drain {
+		r.lead.othersUntil = max(r.lead.othersUntil, r.lead.drainsUntil)
+	}
+	r.lead.drain, r.lead.drainsUntil = id, until
 	return r.highWatermark >= r.lead.end || (!r.waiting.anyUpTo(r.lead.end) && r.copiedByISR() >= r.lead.end)
+}
+
+// CallOff ends a drain. If another one has asked in the meantime, its election may still come, and its lease holds.
+func (r *Replica) CallOff(id cluster.DrainID) {
+	if id != cluster.FinalDrain && id == r.lead.drain {
+		r.lead.drainsUntil = r.lead.othersUntil
+	}
 }
 
 // AppendedUnrepeatable notes the end of records with acks=all and without idempotence.

@@ -89,13 +89,13 @@ func TestALeaderThatIsCutOffDoesNotAskToBeKept(t *testing.T) {
 func TestDrainWaitsForTheWholeISR(t *testing.T) {
 	r := outrunning(t)
 	for _, id := range []cluster.BrokerID{2, 3} {
-		if r.Drain(3 * second) {
+		if r.Drain(1, 3*second) {
 			t.Fatalf("drained without broker %d", id)
 		}
 		fetched(r, id, 10, 2*second)
 	}
 	r.Appended(20, at(2*second)) // with acks=all
-	if !r.Drain(3*second) || !r.Draining(2*second) || r.Draining(3*second) {
+	if !r.Drain(1, 3*second) || !r.Draining(2*second) || r.Draining(3*second) {
 		t.Error("not drained, or not for the time of the lease")
 	}
 	if r.MakeFollower(assign(2, 6, 12, 1, 2, 3)); r.Draining(2 * second) {
@@ -108,11 +108,11 @@ func TestDrainWaitsForTheRecordsOfTheLastLeader(t *testing.T) {
 	r.MakeFollower(assign(2, 6, 12, 1, 2, 3))
 	r.MakeLeader(assign(1, 7, 13, 1, 3), 0, 10, at(second))
 	fetched(r, 3, 8, second)
-	if r.Drain(3 * second) {
+	if r.Drain(1, 3*second) {
 		t.Error("drained, although broker 3 lacks two records")
 	}
 	fetched(r, 3, 10, second)
-	if !r.Drain(3 * second) {
+	if !r.Drain(1, 3*second) {
 		t.Error("not drained")
 	}
 }
@@ -147,5 +147,28 @@ func TestADrainAwaitsOnlyACommitThatCanCome(t *testing.T) {
 	r.AppendedUnrepeatable(20)
 	if r.MakeLeader(assign(1, 6, 11, 1), 0, 20, needingTwo(second)); r.AwaitsUnrepeatable(2) {
 		t.Error("it waits in an ISR that is too small")
+	}
+}
+
+func TestACallOffEndsOnlyItsOwnDrain(t *testing.T) {
+	for name, test := range map[string]struct {
+		drains   []cluster.DrainID
+		off      cluster.DrainID
+		draining bool
+	}{
+		"its own":              {[]cluster.DrainID{1, 1}, 1, false},
+		"a later one":          {[]cluster.DrainID{1, 2}, 1, true},
+		"an earlier one":       {[]cluster.DrainID{2, 1, 1}, 1, true},
+		"one in between":       {[]cluster.DrainID{1, 2, 1}, 1, true},
+		"one that has no name": {[]cluster.DrainID{cluster.FinalDrain}, cluster.FinalDrain, true},
+	} {
+		r := leaderOf(t, 0, 1, 2, 3)
+		for _, id := range test.drains {
+			r.Drain(id, 3*second)
+		}
+		r.CallOff(test.off)
+		if got := r.Draining(second); got != test.draining {
+			t.Errorf("%s: draining is %v", name, got)
+		}
 	}
 }

@@ -61,20 +61,32 @@ func (h *hosted) mayStayLocked(status *health.Status) bool {
 }
 
 // drain answers cluster.DrainTimestamp.
-func (h *hosted) drain() error {
+func (h *hosted) drain(id cluster.DrainID) error {
 	h.role.Lock() // no append is in progress below
 	defer h.role.Unlock()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	until := h.m.now().Add(cluster.DrainLease)
 	if h.m.leaving.Load() { // a controller that fails may have held the election
-		until = math.MaxInt64
+		id, until = cluster.FinalDrain, math.MaxInt64
 	}
 	if !h.replica.IsLeader() {
 		return nil
 	}
-	if copied := h.replica.Drain(until); !copied || h.replica.AwaitsUnrepeatable(h.minISR) {
+	if copied := h.replica.Drain(id, until); !copied || h.replica.AwaitsUnrepeatable(h.minISR) {
 		return kerr.OffsetNotAvailable
 	}
 	return nil
+}
+
+// callOff answers cluster.CallOffTimestamp. The producers that the drain holds retry at this leader.
+func (h *hosted) callOff(id cluster.DrainID) {
+	effects := takeEffects()
+	h.mu.Lock()
+	h.replica.CallOff(id)
+	if !h.replica.Draining(h.m.now()) {
+		effects.released = h.replica.TakeRefused(effects.released)
+	}
+	h.mu.Unlock()
+	effects.run()
 }

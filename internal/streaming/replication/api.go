@@ -209,6 +209,7 @@ type ListOffsetsPart struct {
 	Timestamp          int64
 	BySegments         bool // version 0, which asks for up to MaxOffsets in ListOffsetsResult.Before
 	MaxOffsets         int
+	Drain              cluster.DrainID // for cluster.DrainTimestamp and cluster.CallOffTimestamp
 }
 
 // ListOffsetsResult answers a ListOffsetsPart. Offset and Timestamp are -1 if no record matches.

@@ -3,7 +3,6 @@ package replication
 import (
 	"cmp"
 	"errors"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/partition"
 	"understudy/internal/streaming/record"
 )
 
@@ -230,12 +230,13 @@ func (op *appendOp) refuse(part int, err error) {
 	op.results[part] = failedAppend(err)
 }
 
-// refuseLaterLocked delays the answer to a refused part: until there is another leader, or for the verdict's time.
+// refuseLaterLocked delays the answer to a refused part: until another broker leads, the drain is called off, or the
+// verdict's time is over.
 func (op *appendOp) refuseLaterLocked(part int, h *hosted, verdict admission.Verdict) {
 	op.open.Add(1)
 	op.tokens[part] = appendToken{op: op, part: part, refusal: verdict.Err}
 	op.hold = max(op.hold, min(verdict.Wait, op.request.Timeout/2))
-	h.replica.Await(math.MaxInt64, &op.tokens[part])
+	h.replica.Await(partition.Refused, &op.tokens[part])
 }
 
 func failedAppend(err error) AppendResult {

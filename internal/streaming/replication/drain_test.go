@@ -36,13 +36,13 @@ func TestAHandoverDoublesNothingWithAcksAll(t *testing.T) {
 	c.elect(t0, 1, ids(1, 2), 1)
 	h := c.brokers[1].manager.partitions.get(t0)
 	waiting := c.produce(1, t0, AcksAll, "before")
-	if h.drain() == nil {
+	if h.drain(1) == nil {
 		t.Fatal("drained while a producer waits for the follower")
 	}
 	refused := c.produce(1, t0, AcksAll, "during")
 	c.tell(2, t0)
 	must.NoError(t, c.await(waiting).Err)
-	must.NoError(t, h.drain())
+	must.NoError(t, h.drain(1))
 	c.elect(t0, 2, ids(1, 2))
 	if got := c.await(refused); !errors.Is(got.Err, errNotLeader) || !slices.Equal(c.values(2, t0), []string{"before"}) {
 		t.Errorf("got %+v, and the next leader has %q", got, c.values(2, t0))
@@ -55,7 +55,7 @@ func produceNextToADrain(t *testing.T) (*testCluster, <-chan []AppendResult) {
 	c.elect(t0, 1, ids(1, 2), 1)
 	c.elect(t1, 1, ids(1, 2), 1)
 	m := c.brokers[1].manager
-	must.NoError(t, m.partitions.get(t1).drain())
+	must.NoError(t, m.partitions.get(t1).drain(1))
 	done := make(chan []AppendResult, 1)
 	m.Append(AppendRequest{
 		Parts: []AppendPart{{TP: t0, Records: batchOf("stored")}, {TP: t1, Records: batchOf("refused")}},
@@ -88,5 +88,30 @@ func TestCommittedRecordsAreAcknowledgedAfterTheirReplicaHasMoved(t *testing.T) 
 	b.manager.StopReplica(stopReplica(b.epoch, t1, 1, true))
 	if results := <-done; results[0].Err != nil || !errors.Is(results[1].Err, errNotLeader) {
 		t.Errorf("got %+v", results)
+	}
+}
+
+func TestADrainThatIsCalledOffHoldsNoProducer(t *testing.T) {
+	c := newTestCluster(t, 2, unhurried)
+	c.elect(t0, 1, ids(1, 2), 1)
+	h := c.brokers[1].manager.partitions.get(t0)
+	waiting := c.produce(1, t0, AcksAll, "before")
+	if h.drain(1) == nil {
+		t.Fatal("drained while a producer waits for the follower")
+	}
+	refused := c.produce(1, t0, AcksAll, "during")
+	h.callOff(1)
+	h.mu.Lock()
+	held := h.replica.Waiting()
+	h.mu.Unlock()
+	if got := c.await(refused); held != 1 || !errors.Is(got.Err, errNotLeader) {
+		t.Errorf("got %+v, and %d appends wait", got, held)
+	}
+	after := c.produce(1, t0, AcksAll, "after")
+	c.tell(2, t0)
+	must.NoError(t, c.await(waiting).Err)
+	must.NoError(t, c.await(after).Err)
+	if got := c.values(1, t0); !slices.Equal(got, []string{"before", "after"}) {
+		t.Errorf("the log has %q", got)
 	}
 }

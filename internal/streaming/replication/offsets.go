@@ -165,8 +165,12 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 	if err != nil {
 		return failed(err)
 	}
-	if part.Timestamp == cluster.DrainTimestamp {
-		return failed(h.drain())
+	switch part.Timestamp {
+	case cluster.DrainTimestamp:
+		return failed(h.drain(part.Drain))
+	case cluster.CallOffTimestamp:
+		h.callOff(part.Drain)
+		return none
 	}
 	h.mu.Lock()
 	epoch, highWatermark, epochStart := h.replica.LeaderEpoch(), h.replica.HighWatermark(), h.replica.EpochStartOffset()

@@ -348,7 +348,7 @@ func (w *roleWork) makeLeader(t *transition) {
 		return
 	}
 	if !wasLeader && m.leaving.Load() { // it is about to hand over again, and may have no time left for a backlog
-		h.replica.Drain(math.MaxInt64)
+		h.replica.Drain(cluster.FinalDrain, math.MaxInt64)
 	}
 	h.publishLocked()
 	if h.replica.Weighing() {

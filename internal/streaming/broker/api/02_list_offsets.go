@@ -31,7 +31,7 @@ const (
 // timestampVersions has the first version that supports each special timestamp.
 var timestampVersions = map[int64]int16{
 	latestTimestamp: 0, -2: 0, maxTimestamp: 7, earliestLocal: 8, latestTieredTimestamp: 9,
-	cluster.EpochBeginTimestamp: 7, cluster.DrainTimestamp: 7, cluster.LossesTimestamp: 7,
+	cluster.EpochBeginTimestamp: 7, cluster.DrainTimestamp: 7, cluster.CallOffTimestamp: 7, cluster.LossesTimestamp: 7,
 }
 
 func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
@@ -45,6 +45,7 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 		}
 	}
 	caller := h.callerOf(request, cluster.BrokerID(body.ReplicaID) != cluster.ConsumerReplica)
+	drain := cluster.DrainIn(&body.UnknownTags)
 	for i := range body.Topics {
 		var denied error
 		if caller == replication.Client {
@@ -55,6 +56,7 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 				TP:                 cluster.TopicPartition{Topic: body.Topics[i].Topic, Partition: partition.Partition},
 				CurrentLeaderEpoch: cluster.LeaderEpoch(partition.CurrentLeaderEpoch),
 				Timestamp:          partition.Timestamp,
+				Drain:              drain,
 			}
 			if request.Version < 4 {
 				part.CurrentLeaderEpoch = cluster.NoLeaderEpoch
@@ -63,7 +65,7 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 				part.BySegments, part.MaxOffsets = true, int(partition.MaxNumOffsets)
 			}
 			since, known := timestampVersions[partition.Timestamp]
-			drains := partition.Timestamp == cluster.DrainTimestamp
+			drains := partition.Timestamp == cluster.DrainTimestamp || partition.Timestamp == cluster.CallOffTimestamp
 			switch {
 			case denied != nil:
 				refused[len(parts)] = denied
