@@ -124,6 +124,10 @@ func (v *verdict) keep(s *schedule, ours *outcome) {
 		v.keepTime(p.Took, p.Limit, excuse, "the probe's partition %d paused for %.2f s in episode %d; the limit is %.2f s",
 			p.Partition, p.Took.Seconds(), p.Episode+1, p.Limit.Seconds())
 	}
+	cleaned := func(c *client) bool { return ours.worst(c).Compacted > 0 }
+	if s.compacted && ours.Stuck == "" && !slices.ContainsFunc(s.clients, cleaned) {
+		v.note(undecided, "the cleaner has removed no record, so compaction was not tested")
+	}
 	for _, c := range s.clients {
 		for partition, t := range ours.Clients[c.name] {
 			v.keepRecords(s, c, t, ours.Stalled.Total, place(c, partition, t))
