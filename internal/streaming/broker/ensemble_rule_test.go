@@ -115,6 +115,36 @@ func TestRequestsAtABrokerWhoseMemberLags(t *testing.T) {
 	})
 }
 
+// silentMember answers no sync, and so no read of a request.
+type silentMember struct{ registry.Store }
+
+func (m silentMember) Do(ctx context.Context, op zkclient.Op) zkclient.Result {
+	if op.Code != jute.OpSync {
+		return m.Store.Do(ctx, op)
+	}
+	<-ctx.Done()
+	return zkclient.Result{Err: ctx.Err()}
+}
+
+func TestACLsAreDescribedWithoutTheEnsemble(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, map[string]string{"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:ANONYMOUS"})
+	askBroker[kmsg.Response](c, 1, &kmsg.CreateACLsRequest{Version: 1, Creations: []kmsg.CreateACLsRequestCreation{{
+		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "orders", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		Principal: "User:alice", Host: "*", Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeAllow,
+	}}})
+	session := c.brokers[1].session.Client()
+	c.brokers[1].registry.Attach(silentMember{session})
+	defer c.brokers[1].registry.Attach(session)
+	described := askBroker[*kmsg.DescribeACLsResponse](c, 1, &kmsg.DescribeACLsRequest{
+		Version: 1, ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+	})
+	if described.ErrorCode != 0 || len(described.Resources) != 1 || described.Resources[0].ResourceName != "orders" {
+		t.Errorf("described %+v", described)
+	}
+}
+
 // stalling is an Authorizer that holds the first deletion until release is closed.
 type stalling struct {
 	access.Everybody

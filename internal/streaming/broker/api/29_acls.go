@@ -1,8 +1,10 @@
 package api
 
 import (
+	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -52,13 +54,8 @@ func (h *aclHandlers) handleDescribeACLs(request *wire.Request, store Store) {
 		return
 	}
 	defer request.Reply(response)
-	bindings, err := h.matching(store, &filter)
-	if err != nil {
-		response.ErrorCode, response.ErrorMessage = h.code(err), refusal.Message(err)
-		return
-	}
 	places := map[acl.Pattern]int{}
-	for _, b := range bindings {
+	for _, b := range h.described(store, &filter) {
 		at, known := places[b.Pattern]
 		if !known {
 			at = len(response.Resources)
@@ -72,6 +69,21 @@ func (h *aclHandlers) handleDescribeACLs(request *wire.Request, store Store) {
 		entry.Principal, entry.Host, entry.Operation, entry.PermissionType = b.Principal, b.Host, kmsg.ACLOperation(b.Operation), permissionOf(b.Deny)
 		response.Resources[at].ACLs = append(response.Resources[at].ACLs, entry)
 	}
+}
+
+// describeWait is how long a description waits for the ensemble.
+const describeWait = 2 * time.Second
+
+// described returns the stored ACLs, which include the latest changes of other brokers. Without the ensemble it returns
+// those that this broker enforces, as Apache's always does.
+func (h *aclHandlers) described(store Store, filter *acl.Filter) []acl.Binding {
+	ctx, cancel := h.runner.WithTimeout(context.Background(), describeWait)
+	defer cancel()
+	bindings, err := store.ACLs(ctx)
+	if err != nil {
+		bindings = h.acls.Bindings()
+	}
+	return slices.DeleteFunc(bindings, func(b acl.Binding) bool { return !filter.Matches(b) })
 }
 
 func (h *aclHandlers) matching(store Store, filter *acl.Filter) ([]acl.Binding, error) {

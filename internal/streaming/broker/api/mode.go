@@ -95,6 +95,7 @@ type Tokens interface{ Password(id string) []byte }
 // ACLs are the access control lists that this broker uses.
 type ACLs interface {
 	Load(ctx context.Context) error
+	Bindings() []acl.Binding // the caller owns the slice
 }
 
 // Senders checks the epochs in the requests of brokers and controllers. IsBroker and HasBeenController may wait.

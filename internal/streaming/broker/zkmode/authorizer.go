@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,7 @@ type Authorizer struct {
 	reads     atomic.Uint64
 	mu        sync.Mutex
 	tableRead uint64
+	bindings  []acl.Binding // of the table
 }
 
 // NewAuthorizer reads the ACLs. The broker serves no request before that.
@@ -58,9 +60,17 @@ func (a *Authorizer) Load(ctx context.Context) error {
 	defer a.mu.Unlock()
 	if read > a.tableRead {
 		a.tableRead = read
+		a.bindings = bindings
 		a.table.Store(table)
 	}
 	return nil
+}
+
+// Bindings returns the ACLs that this broker enforces.
+func (a *Authorizer) Bindings() []acl.Binding {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Clone(a.bindings)
 }
 
 // OnEvent handles a watch event, or a new session if the event has no path. It does not block.
