@@ -192,6 +192,7 @@ func (g *Group) Tick(now time.Time, out *Effects) {
 // Postpone moves the deadlines after a pause of the process, in which it could not receive heartbeats.
 func (g *Group) Postpone(pause statemachine.Pause) {
 	for _, m := range g.members.all {
+		m.lapsed = m.lapsed || due(m.deadline, pause.End)
 		m.deadline = pause.ExtendSession(m.deadline)
 	}
 	for id, deadline := range g.members.pending { // any order: each is independent

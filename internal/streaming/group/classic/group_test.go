@@ -567,6 +567,38 @@ func TestOnlyAPlainCommitIsRefusedWhileTheLeaderAssigns(t *testing.T) {
 	}
 }
 
+func TestCommitsAloneDoNotRenewASessionThatRanOutInAPause(t *testing.T) {
+	for name, test := range map[string]struct {
+		pause     time.Duration
+		heartbeat bool
+		stays     bool
+	}{
+		"a member that has given up": {time.Hour, false, false},
+		"a member that goes on":      {time.Hour, true, true},
+		"a short pause":              {4 * time.Second, false, true},
+	} {
+		b := newBench(t, testSettings())
+		b.stable()
+		generation := b.g.Generation()
+		b.now = b.now.Add(test.pause)
+		b.g.Postpone(statemachine.Pause{Length: test.pause, End: b.now})
+		if test.heartbeat {
+			if code := b.g.Heartbeat(b.now, &HeartbeatRequest{MemberID: "id-a", Generation: generation}); code != nil {
+				t.Fatalf("%s: %v", name, code)
+			}
+		}
+		b.pass(2 * time.Second)
+		b.commit("c", "id-a", generation, at("t", 0, 11))
+		if code := b.answers["c"].(offsets.CommitResult).Errs[0]; code != nil {
+			t.Errorf("%s: the commit got %v", name, code)
+		}
+		b.pass(4 * time.Second)
+		if stays := b.g.members.byID["id-a"] != nil; stays != test.stays {
+			t.Errorf("%s: stays is %v", name, stays)
+		}
+	}
+}
+
 func TestMembersHaveAShortTimeAfterAPause(t *testing.T) {
 	b := newBench(t, testSettings())
 	b.stable()

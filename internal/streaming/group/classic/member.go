@@ -27,6 +27,8 @@ type member struct {
 	// fresh until its first generation. A fresh member can expire while its Join waits.
 	fresh    bool
 	deadline time.Time // of the session; zero while a waiting request replaces the heartbeats
+	// lapsed is set if the session ran out in a pause of the process, until it is extended.
+	lapsed bool
 }
 
 type waitingJoin struct {
@@ -119,6 +121,7 @@ func (g *Group) remove(m *member, now time.Time, out *Effects) {
 // extendSession begins the member's session timeout again.
 func (g *Group) extendSession(m *member, now time.Time) {
 	m.deadline = now.Add(m.sessionTimeout)
+	m.lapsed = false
 	g.schedule(m.deadline)
 }
 

@@ -40,7 +40,11 @@ func (g *Group) checkCommit(now time.Time, r *CommitRequest) *kerr.Error {
 	if r.Producer != nil {
 		return nil // in every state: REBALANCE_IN_PROGRESS is fatal for Java's producer
 	}
-	g.extendSession(g.members.byID[r.MemberID], now)
+	// After a long pause, a commit does not show that the member still exists: librdkafka retries those of a
+	// membership that it has given up, and then joins as a new member.
+	if m := g.members.byID[r.MemberID]; !m.lapsed {
+		g.extendSession(m, now)
+	}
 	if g.state == CompletingRebalance {
 		return kerr.RebalanceInProgress
 	}
