@@ -63,8 +63,10 @@ func TestCommandsThatAsk(t *testing.T) {
 	const ask = `echo Password: >/dev/tty; [ "$(head -n 1 /dev/tty)" = secret ]` // as ssh asks
 	switch os.Getenv(asOperator) {
 	case "takeover":
-		all := takeover{pace: pace{limit: time.Hour}, members: []string{"a:1", "b:1", "c:1"}}
-		fmt.Printf("result: %v.\n", all.execute(t.Context(), ask))
+		all := takeover{pace: pace{limit: time.Hour}, members: []string{"a:1", "b:1", "c:1"}, inTurns: hasTerminal()}
+		all.undo = `mkdir asking && ` + ask + ` && rmdir asking` // it fails if another one asks
+		t.Chdir(t.TempDir())
+		fmt.Printf("result: %v.\n", all.undoAll(t.Context(), errors.New("a test")))
 		return
 	case "switch":
 		fmt.Printf("result: %v.\n", runInShell(t.Context(), os.Stderr, ask, awaitOrEnd))
@@ -73,21 +75,24 @@ func TestCommandsThatAsk(t *testing.T) {
 	longtest.Slow(t) // it needs sh
 	program, err := os.Executable()
 	must.NoError(t, err)
-	for command, questions := range map[string]int{"takeover": 3, "switch": 1} {
+	for command, test := range map[string]struct {
+		questions int
+		result    string
+	}{"takeover": {3, "--undo succeeded"}, "switch": {1, "<nil>"}} {
 		term := terminal.Open(t, "", append(os.Environ(), asOperator+"="+command, "PROGRAM="+program))
 		term.Type(`"$PROGRAM" -test.run=^TestCommandsThatAsk$` + "\n")
-		for range questions {
-			term.Await("Password:")
-		}
+		term.Await("Password:")
 		term.Type(terminal.CtrlZ)
 		term.Await("Stopped")
 		term.Type("fg\n")
 		term.Await("TestCommandsThatAsk")
-		for range questions {
+		term.Type("secret\n")
+		for range test.questions - 1 {
+			term.Await("Password:")
 			term.Type("secret\n")
 		}
 		term.Await("result: ")
-		if result := term.Await("."); !strings.Contains(result, "<nil>") {
+		if result := term.Await("."); !strings.Contains(result, test.result) {
 			t.Errorf("%s: %s", command, result)
 		}
 	}

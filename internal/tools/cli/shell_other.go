@@ -4,8 +4,13 @@ package cli
 
 import (
 	"context"
+	"os"
 	"os/exec"
+
+	"understudy/internal/tools/cli/tools"
 )
+
+func hasTerminal() bool { return tools.IsTerminal(os.Stdin) }
 
 // These end only the shell, because there are no process groups.
 

@@ -92,6 +92,13 @@ func openTerminal() ownTerminal {
 	return ownTerminal(descriptor)
 }
 
+// hasTerminal reports whether a command could ask the user. ssh does that even if all streams are redirected.
+func hasTerminal() bool {
+	tty := openTerminal()
+	defer tty.close()
+	return tty >= 0
+}
+
 func (t ownTerminal) close() {
 	if t >= 0 {
 		_ = unix.Close(int(t))

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -45,12 +46,16 @@ the member's data on trial, and says what it would do. With the three commands, 
         --start 'ssh "$COORDINATOR_HOST" systemctl enable --now understudy-coordinator' \
         --undo  'ssh "$COORDINATOR_HOST" systemctl enable --now zookeeper'
 
-Each command runs for all members at the same time, with $COORDINATOR_HOST and $COORDINATOR_PORT. If a server does not stop, or
-you interrupt before all have, --undo runs instead of --start. After --start nothing is undone: clients may have written.`,
+Each command runs for every member, with $COORDINATOR_HOST and $COORDINATOR_PORT. If a server does not stop, or you
+interrupt before all have, --undo runs instead of --start. After --start nothing is undone: clients may have written.
+
+At a terminal, the members take turns, so that each command can ask for a password. Without one, as under "setsid -w",
+a command runs for all members at the same time, and the outage is shorter.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			ctx, stop := signal.NotifyContext(cmd.Context(), tools.StopSignals()...)
 			defer stop()
 			t.out, t.progress = cmd.OutOrStdout(), cmd.ErrOrStderr()
+			t.inTurns = hasTerminal()
 			if t.ensemble, err = admin.FindEnsemble(ctx, args[0]); err != nil {
 				return err
 			}
@@ -92,6 +97,7 @@ type takeover struct {
 	ensemble          zkclient.Config
 	members           []string
 	stop, start, undo string
+	inTurns           bool // the commands can ask at a terminal, which only one may use at a time
 	out               io.Writer
 }
 
@@ -156,7 +162,7 @@ func (t *takeover) checkData(settings *config.Zoo) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the data of this member: %w", err)
 	}
-	fmt.Fprintf(t.out, "Read %d znodes and %d sessions in %.1f s. The stop takes longer than that.\n", state.NodeCount(), state.SessionCount(), time.Since(began).Seconds())
+	fmt.Fprintf(t.out, "Read %d znodes and %d sessions in %.1f s. Each coordinator does that when it starts, so the outage will be longer.\n", state.NodeCount(), state.SessionCount(), time.Since(began).Seconds())
 	var timeouts []int32
 	state.Sessions(func(s znode.SessionInfo) bool { timeouts = append(timeouts, s.TimeoutMs); return true })
 	if len(timeouts) > 0 {
@@ -172,9 +178,9 @@ func (t *takeover) run(ctx context.Context) error {
 	}
 	began, finally := time.Now(), context.WithoutCancel(ctx)
 	if err := t.stopAll(ctx); err != nil {
-		return errors.Join(fmt.Errorf("returning to Apache ZooKeeper: %w", err), t.execute(finally, t.undo))
+		return t.undoAll(finally, err)
 	}
-	if err := t.execute(finally, t.start); err != nil {
+	if err := t.startAll(finally); err != nil {
 		return fmt.Errorf("%w; start the missing coordinators by hand", err)
 	}
 	err = t.onAll(func(address string) error {
@@ -191,17 +197,66 @@ func (t *takeover) run(ctx context.Context) error {
 }
 
 func (t *takeover) stopAll(ctx context.Context) error {
-	if err := t.execute(ctx, t.stop); err != nil {
+	var failed atomic.Bool
+	err := t.inTurn(func(address string, _ func()) error {
+		if t.inTurns && failed.Load() {
+			return nil // an earlier member has failed, so this one keeps serving
+		}
+		err := t.execute(ctx, t.stop, address)
+		if err != nil {
+			failed.Store(true)
+		}
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	return t.poll(ctx, 0, func() string {
 		for _, address := range t.members {
-			if _, err := t.ensemble.FourLetterWord(ctx, address, "srvr"); !errors.Is(err, syscall.ECONNREFUSED) {
+			if !t.refuses(ctx, address) {
 				return address + " has not stopped"
 			}
 		}
 		return ""
 	})
+}
+
+// startAll ends a member's turn as soon as it listens. Its command has then asked its questions, and may wait for
+// a majority, as systemctl does.
+func (t *takeover) startAll(ctx context.Context) error {
+	return t.inTurn(func(address string, endTurn func()) error {
+		running, ended := context.WithCancel(ctx)
+		var watch sync.WaitGroup
+		defer watch.Wait()
+		defer ended()
+		watch.Go(func() {
+			for t.inTurns && t.refuses(running, address) {
+				select {
+				case <-time.After(listenCheck):
+				case <-running.Done():
+					return
+				}
+			}
+			endTurn()
+		})
+		return t.execute(ctx, t.start, address)
+	})
+}
+
+// listenCheck is how often startAll looks whether a member listens.
+const listenCheck = 100 * time.Millisecond
+
+// undoAll returns the cause together with the outcome.
+func (t *takeover) undoAll(ctx context.Context, cause error) error {
+	if err := t.inTurn(func(address string, _ func()) error { return t.execute(ctx, t.undo, address) }); err != nil {
+		return fmt.Errorf("the takeover was given up: %w; --undo failed, so start Apache ZooKeeper by hand: %w", cause, err)
+	}
+	return fmt.Errorf("the takeover was given up: %w; --undo succeeded on all members", cause)
+}
+
+func (t *takeover) refuses(ctx context.Context, address string) bool {
+	_, err := t.ensemble.FourLetterWord(ctx, address, "srvr")
+	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // root waits until a server serves, and reads the root. Without the right to, only the Zxid is known.
@@ -225,15 +280,30 @@ func (t *takeover) root(ctx context.Context, servers string) (zkclient.Result, e
 	}
 }
 
-func (t *takeover) execute(ctx context.Context, command string) error {
+func (t *takeover) execute(ctx context.Context, command, address string) error {
 	ctx, cancel := patience.WithTimeout(ctx, t.limit)
 	defer cancel()
+	host, port, _ := net.SplitHostPort(address) // it was reached
+	if err := runAtTerminal(ctx, os.Stderr, command, "COORDINATOR_HOST="+host, "COORDINATOR_PORT="+port); err != nil {
+		return fmt.Errorf("%s: %w", command, cmp.Or(context.Cause(ctx), err))
+	}
+	return nil
+}
+
+// inTurn is onAll, but with inTurns a member begins only when the one before it has returned or called endTurn.
+func (t *takeover) inTurn(do func(address string, endTurn func()) error) error {
+	over := make([]chan struct{}, len(t.members))
+	for i := range over {
+		over[i] = make(chan struct{})
+	}
 	return t.onAll(func(address string) error {
-		host, port, _ := net.SplitHostPort(address) // it was reached
-		if err := runAtTerminal(ctx, os.Stderr, command, "COORDINATOR_HOST="+host, "COORDINATOR_PORT="+port); err != nil {
-			return fmt.Errorf("%s: %w", command, cmp.Or(context.Cause(ctx), err))
+		i := slices.Index(t.members, address)
+		if t.inTurns && i > 0 {
+			<-over[i-1]
 		}
-		return nil
+		endTurn := sync.OnceFunc(func() { close(over[i]) })
+		defer endTurn()
+		return do(address, endTurn)
 	})
 }
 
