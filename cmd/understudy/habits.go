@@ -38,10 +38,14 @@ var wordHabits = map[string]string{
 	"broker":      "server-start",
 }
 
+// serverHabits are the flags that people try for the addresses of servers.
+const serverHabits = "bootstrap-server bootstrap-servers bootstrap broker-list brokers broker servers server zookeeper b"
+
 // flagHabits are the flags that people try. A row applies to a command if it has the flag that the advice begins with,
 // or if the advice names a word of its usage line, such as TOPIC.
 var flagHabits = []struct{ tried, instead string }{
-	{"bootstrap-server bootstrap-servers bootstrap broker-list brokers broker servers server zookeeper b", "--cluster HOST:PORT"},
+	{serverHabits, "--cluster HOST:PORT"},
+	{serverHabits, "HOST:PORT"},
 	{"bootstrap-server listeners port", "--kafka HOST:PORT"},
 	{"command-config consumer.config producer.config consumer-property producer-property F X", "--cluster FILE, with the client properties in that file"},
 	{"from-beginning beginning", "--from earliest, which is the default"},
@@ -150,7 +154,7 @@ func flagHint(cmd *cobra.Command, tried string) string {
 		case !hasWord(habit.tried, tried):
 		case isFlag && cmd.Flag(name) != nil:
 			return "use " + habit.instead
-		case !isFlag && hasWord(strings.NewReplacer("[", "", "]", "", "…", "").Replace(cmd.Use), first):
+		case !isFlag && hasWord(strings.NewReplacer("[", "", "]", "", "…", "", ",", " ").Replace(cmd.Use), first):
 			return fmt.Sprintf(`give it as an argument: "%s %s"`, cmd.Parent().CommandPath(), cmd.Use)
 		}
 	}

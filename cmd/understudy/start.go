@@ -14,6 +14,7 @@ import (
 
 	"understudy"
 	"understudy/internal/process/config"
+	"understudy/internal/process/web"
 	"understudy/internal/streaming/standby/plan"
 	"understudy/internal/tools/cli"
 )
@@ -86,6 +87,10 @@ func runStart(ctx context.Context, options understudy.Config, log logging, page 
 	options.Logger = logger
 	if err := checkFolders("--data", []string{options.Data}, logger); err != nil {
 		return err
+	}
+	if address := options.Properties[web.Setting]; address != "" {
+		const effect = `none: "start" serves no metrics or health checks; "understudy broker" and "understudy coordinator" do`
+		config.Warn(logger, []config.Warning{{Key: web.Setting, Value: address, Message: effect}})
 	}
 	starting, stop, cancel := interruptible(ctx, stop)
 	defer cancel()

@@ -50,6 +50,15 @@ func TestAStartServesLocalhostAndTellsItsVersion(t *testing.T) {
 	}
 }
 
+func TestAStartSaysThatItServesNoMetrics(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	_, printed := newShell(t, "").startAgain("--page=false --override understudy.http.address=localhost:0")
+	if !strings.Contains(printed, "key=understudy.http.address") || !strings.Contains(printed, "serves no metrics") {
+		t.Error(printed)
+	}
+}
+
 func TestAStartSaysThatItsFolderIsAStandbys(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -66,7 +67,7 @@ func judged(cmd *cobra.Command, work func(ctx context.Context) error) error {
 
 // couldNotRun reports a mistake on the command line and returns exit status 2.
 func couldNotRun(cmd *cobra.Command, err error) error {
-	fmt.Fprintf(os.Stderr, "understudy: %s: %s\n", cmd.CommandPath(), oneLine(err))
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", strings.Replace(cmd.CommandPath(), " ", ": ", 1), oneLine(err))
 	return statusNotRun
 }
 
@@ -87,7 +88,7 @@ type verdict struct {
 func (v *verdict) register(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&v.output, "output", "o", "text", "text or json")
 	cmd.Flags().StringVar(&v.dir, "out", ".", "the directory for the history, which is kept if it shows a violation")
-	cmd.SetFlagErrorFunc(couldNotRun)
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return couldNotRun(cmd, explainFlagError(cmd, err)) })
 }
 
 func (v *verdict) check() error {

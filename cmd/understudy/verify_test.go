@@ -3,10 +3,24 @@ package main
 import (
 	"errors"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"understudy/internal/checks/harness"
 )
+
+func TestVerifyHintsAtItsArgument(t *testing.T) {
+	for _, kind := range []string{"kafka", "zookeeper"} {
+		var said strings.Builder
+		root := command()
+		root.SetErr(&said)
+		root.SetArgs([]string{"verify", kind, "--bootstrap-server", "a:1"})
+		want := "understudy: verify " + kind + `: unknown flag: --bootstrap-server; give it as an argument: "understudy verify ` + kind + " HOST:PORT"
+		if err := root.Execute(); !errors.Is(err, statusNotRun) || !strings.HasPrefix(said.String(), want) {
+			t.Errorf("%v: %s", err, &said)
+		}
+	}
+}
 
 // Scripts rely on the difference between the exit statuses 1 and 2.
 func TestVerifyExitStatuses(t *testing.T) {
