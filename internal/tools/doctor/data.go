@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"understudy/internal/coordination/wal"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/admin"
@@ -27,7 +28,7 @@ func DiagnoseData(dir string, progress func(done, total int64)) (Findings, error
 	switch {
 	case slices.Contains(denied, dir):
 		err = os.ErrPermission
-	case err == nil:
+	case err == nil, hasOnlyPartitions(dir):
 		found, err = diagnoseLogs(dir, denied, progress)
 	default:
 		found, err = diagnoseMemberData(dir, denied)
@@ -38,10 +39,18 @@ func DiagnoseData(dir string, progress func(done, total int64)) (Findings, error
 	return append(found, denied.check()...).Sorted(), err
 }
 
+// segmentPattern matches the segments of a log directory.
+var segmentPattern = filepath.Join("*-*", strings.Repeat("[0-9]", 20)+".log")
+
+// hasOnlyPartitions recognizes a log directory that no broker has used yet, by the folders that were moved into it.
+func hasOnlyPartitions(dir string) bool {
+	return hasFiles(dir, segmentPattern) && !hasFiles(dir, "myid") && !wal.IsDirectory(vfs.OS(), dir)
+}
+
 func diagnoseLogs(dir string, denied unreadable, progress func(done, total int64)) (Findings, error) {
 	ran := vfs.IsLocked(filepath.Join(dir, ".lock"))
 	flushed, logs := readCheckpoint(dir, "recovery-point-offset-checkpoint"), map[string]*logOutline{}
-	segments, err := filepath.Glob(filepath.Join(escapeGlob(dir), "*-*", strings.Repeat("[0-9]", 20)+".log"))
+	segments, err := filepath.Glob(filepath.Join(escapeGlob(dir), segmentPattern))
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +85,7 @@ func diagnoseLogs(dir string, denied unreadable, progress func(done, total int64
 		}
 	}
 	progress(total, total)
-	return append(found, checkOutlines(dir, logs, flushed, ran, denied)...), nil
+	return slices.Concat(found, checkOutlines(dir, logs, flushed, ran, denied), checkKeptAside(dir)), nil
 }
 
 // escapeGlob makes filepath.Glob take a directory literally.

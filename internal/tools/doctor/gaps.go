@@ -3,7 +3,9 @@ package doctor
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -108,6 +110,7 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 	tiering := findTiering(dir, starts, clean)
 	nextStartOf := previewStarts(dir)
 	var remote []string
+	var planned Findings // never left out
 	for _, folder := range slices.Sorted(maps.Keys(logs)) {
 		if denied.within(folder) {
 			continue
@@ -144,7 +147,7 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 				"Start the broker, or restart it: it copies them from other replicas, or reads them from tiered storage. "+gapRemedy)
 		}
 		if !ran { // a running broker changes its files between two reads
-			found = append(found, start.checkPlan()...)
+			planned = append(planned, start.checkPlan()...)
 		}
 	}
 	for _, folder := range slices.Sorted(maps.Keys(flushed)) {
@@ -152,16 +155,13 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 		if log.unsure || log.next >= flushed[folder] || denied.within(folder) {
 			continue
 		}
-		// The checkpoint can be older than a truncation or a deletion.
-		severity, unless := Critical, ""
-		switch _, err := os.Stat(folder); {
-		case clean:
-		case ran:
-			severity, unless = Note, " The broker runs, and may just have truncated or deleted it."
-		case err != nil && hasFiles(dir, filepath.Base(folder)+".*-delete"):
+		if _, err := os.Stat(folder); errors.Is(err, fs.ErrNotExist) {
+			found = append(found, checkAbsentFolder(folder, flushed[folder], clean, ran)...)
 			continue
-		case err != nil:
-			severity, unless = Warning, " Unless the broker has deleted or moved it just before it ended, the folder is lost."
+		}
+		severity, unless := Critical, ""
+		if ran && !clean { // the checkpoint can be older than a truncation
+			severity, unless = Note, " The broker runs, and may just have truncated or deleted it."
 		}
 		found.add(severity, fmt.Sprintf("%s ends at offset %d, but the broker had flushed it up to %d.%s",
 			folder, log.next, flushed[folder], unless), lostFilesRemedy)
@@ -170,6 +170,23 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 		found.add(Note, "The first records of these partitions seem to be in tiered storage, and are not checked: "+admin.Some(remote)+".",
 			"Nothing to do if their topics have remote.storage.enable=true. Otherwise their first segments are missing. "+lostFilesRemedy)
 	}
-	found = append(found, checkKeptAside(dir)...)
-	return found.limited()
+	return append(found.limited(), planned...)
+}
+
+// checkAbsentFolder describes a folder that only the checkpoint has. The broker's other log directories are unknown here.
+func checkAbsentFolder(folder string, flushed int64, clean, ran bool) (found Findings) {
+	severity, deleted := Warning, ""
+	switch { // the checkpoint can be older than a deletion
+	case clean:
+	case ran:
+		severity, deleted = Note, " The broker runs, and may just have moved or deleted it."
+	case hasFiles(filepath.Dir(folder), filepath.Base(folder)+".*-delete"):
+		return nil
+	default:
+		deleted = " The broker may have moved or deleted it just before it ended."
+	}
+	found.add(severity, fmt.Sprintf("%s is not in this log directory, where the broker had flushed it up to %d.%s", folder, flushed, deleted),
+		"Nothing to do if the folder is in another directory of log.dirs: run doctor on that one. If it is lost, the broker copies "+
+			"the records from other replicas. Without any, it needs a backup.")
+	return found
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"understudy/internal/streaming/cluster"
@@ -99,7 +100,7 @@ func stillMissing(s *admin.ClusterState, change *journal.Change, replica journal
 // checkTruncations lists the records that replicas had, and that their partitions no longer have.
 func checkTruncations(s *admin.ClusterState) Findings {
 	var found Findings
-	var uncommitted, inFlight []string
+	var uncommitted, inFlight, keptAside []string
 	for _, f := range s.Folders {
 		if s.Topic(f.Topic) == nil { // deleted, or the user may not see it
 			continue
@@ -159,9 +160,14 @@ func checkTruncations(s *admin.ClusterState) Findings {
 					where += ", kept for a week in " + t.DoubtfulPath
 				}
 				records := fmt.Sprintf("%s of %s (%s)", offsetsText(t), name, where)
-				if journal.HandedOver(s.Waves, cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}, cluster.BrokerID(f.Broker), at) {
+				// A handover says nothing of what a start has taken out, and such a folder cannot be told from a follower's.
+				mayBeOfAStart := t.DoubtfulPath != "" && t.Committed == t.From
+				switch tp := (cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}); {
+				case mayBeOfAStart:
+					keptAside = append(keptAside, records)
+				case journal.HandedOver(s.Waves, tp, cluster.BrokerID(f.Broker), at):
 					inFlight = append(inFlight, records)
-				} else {
+				default:
 					uncommitted = append(uncommitted, records)
 				}
 			}
@@ -172,9 +178,14 @@ func checkTruncations(s *admin.ClusterState) Findings {
 		found.add(Note, "Records were in flight at a planned handover: "+admin.Some(inFlight)+".",
 			"Nothing to do: none was acknowledged, so producers send them again, except with acks=0.")
 	}
+	if len(keptAside) > 0 {
+		found.add(Note, "Replicas have removed records that a new leader did not have, or that a start could not use: "+strings.Join(keptAside, ", ")+".",
+			"Whether any was acknowledged is not known. If their producers use acks=1 or 0, they may be lost. Producers with acks=all "+
+				"repeat what was not acknowledged. What a start could not use, a broker copies again if another replica has it.").Kind = RecordsLost
+	}
 	if len(uncommitted) > 0 {
 		// A replica learns late what is committed, so after a loss it cannot exclude acks=all either.
-		found.add(Note, "Replicas have removed records that a new leader did not have, or that a start could not use: "+admin.Some(uncommitted)+".",
+		found.add(Note, "Replicas have removed records that a new leader did not have: "+admin.Some(uncommitted)+".",
 			"Whether any was acknowledged is not known. If their producers use acks=1 or 0, they may be lost. "+
 				"Producers with acks=all send them again, unless the election has lost acknowledged records or was not recorded.").Kind = RecordsLost
 	}

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -46,6 +47,7 @@ func segmentName(base cluster.Offset) string { return fmt.Sprintf("%020d.log", b
 
 // checkPlan names what a start would take out of the log, apart from a torn end.
 func (s nextStart) checkPlan() (found Findings) {
+	taken := map[layout.Rule][]string{}
 	for _, step := range s.plan.Steps {
 		if !step.Aside {
 			continue
@@ -54,9 +56,13 @@ func (s nextStart) checkPlan() (found Findings) {
 		if step.Action == layout.Cut {
 			what = fmt.Sprintf("the end of %s, from offset %d on,", what, step.Offsets.First)
 		}
-		found.add(Warning, fmt.Sprintf("A start will take %s out of the log, because %s.", what, step.Rule),
+		taken[step.Rule] = append(taken[step.Rule], what)
+	}
+	for _, rule := range slices.Sorted(maps.Keys(taken)) {
+		problem := fmt.Sprintf("A start will take %s out of the log, because %s.", strings.Join(taken[rule], " and "), rule)
+		found.add(Warning, problem,
 			"The broker keeps that for a week, in a folder truncated-… next to the segments, and copies what it lacks from other replicas. "+
-				"If you have copied or restored files, compare them with the original before you start it.")
+				"If you have copied or restored files, compare them with the original before you start it.").reason = problem
 	}
 	if s.plan.IgnoredStart {
 		found.add(Warning, fmt.Sprintf("A start will ignore that the checkpoint lets %s begin at offset %d: the log ends at %d.",
@@ -71,10 +77,10 @@ func checkKeptAside(dir string) (found Findings) {
 	for _, path := range kept {
 		switch folder := filepath.Base(filepath.Dir(path)); {
 		case strings.HasSuffix(folder, "-stray"):
-			found.add(Note, path+" has records that their partition has lost. Its replica has moved away.", sendAgain+", then delete the folder.")
+			found.add(Note, path+" has records that their partition has lost. Its replica has moved away.", sendAgain+", then delete the folder.").reason = path
 		case !strings.HasSuffix(folder, "-delete"):
 			found.add(Note, path+" has records that a start or a truncation has taken out of the log.",
-				sendAgain+", then delete the folder. "+dumpRemedy, dumpCommand(path))
+				sendAgain+", then delete the folder. "+dumpRemedy, dumpCommand(path)).reason = path
 		}
 	}
 	return found

@@ -1,0 +1,96 @@
+package doctor
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"understudy/internal/checks/must"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/record"
+	"understudy/internal/tools/admin"
+)
+
+// writeSegment writes one batch for each offset from base to next.
+func writeSegment(t *testing.T, folder string, base, next cluster.Offset) string {
+	var data []byte
+	for offset := base; offset < next; offset++ {
+		options := record.DefaultOptions()
+		options.BaseOffset = offset
+		builder := record.NewBuilder(options)
+		builder.Append(1, nil, []byte("value"))
+		batch, err := builder.Build()
+		must.NoError(t, err)
+		data = append(data, batch...)
+	}
+	path := filepath.Join(folder, segmentName(base))
+	must.NoError(t, os.MkdirAll(folder, 0o700))
+	must.NoError(t, os.WriteFile(path, data, 0o600))
+	return path
+}
+
+func diagnosed(t *testing.T, dir string) Findings {
+	found, err := DiagnoseData(dir, func(int64, int64) {})
+	must.NoError(t, err)
+	return found
+}
+
+func TestAMovedFolderIsNotCalledLost(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	for name, data := range map[string]string{"meta.properties": "", ".kafka_cleanshutdown": "", "recovery-point-offset-checkpoint": "0\n1\nt 0 3\n"} {
+		must.NoError(t, os.WriteFile(filepath.Join(from, name), []byte(data), 0o600))
+	}
+	writeSegment(t, filepath.Join(to, "t-0"), 0, 3)
+	if found := diagnosed(t, from); len(found) != 1 || found[0].Severity != Warning || !strings.Contains(found[0].Problem, "t-0 is not in this log directory") {
+		t.Errorf("the old directory: %s", texts(found))
+	}
+	if found := diagnosed(t, to); len(found) > 0 {
+		t.Errorf("the new directory: %s", texts(found))
+	}
+	second := writeSegment(t, filepath.Join(to, "t-0"), 1, 2)
+	if got := texts(diagnosed(t, to)); !strings.Contains(got, "A start will take "+second) {
+		t.Errorf("the new directory, with an overlap: %s", got)
+	}
+}
+
+func TestAllThatGoesOrIsAsideIsNamed(t *testing.T) {
+	dir := t.TempDir()
+	var paths []string
+	for partition := range 30 {
+		folder := filepath.Join(dir, fmt.Sprint("t-", partition))
+		kept := filepath.Join(folder, "truncated-1-5-5-6")
+		writeSegment(t, folder, 0, 4)
+		writeSegment(t, kept, 5, 6)
+		paths = append(paths, kept, writeSegment(t, folder, 1, 2), writeSegment(t, folder, 2, 3))
+	}
+	var shown strings.Builder
+	for _, group := range diagnosed(t, dir).Grouped() {
+		shown.WriteString(group.Problem)
+	}
+	for _, path := range paths {
+		if !strings.Contains(shown.String(), path) {
+			t.Fatalf("%s is not named", path)
+		}
+	}
+}
+
+func TestAHandoverDoesNotExplainWhatAStartKeptAside(t *testing.T) {
+	s := &admin.ClusterState{At: time.Unix(3, 0)}
+	s.Topics = []admin.Topic{{Name: "t"}}
+	stop := journal.Decision{From: 2, To: 1, Cause: journal.Stopped, Drained: true}
+	s.Waves = []journal.Wave{{At: time.Unix(1, 0), Changes: []journal.Change{{Decision: stop, Partitions: map[string]journal.Spans{"t": {{}}}}}}}
+	s.Folders = []admin.Folder{{Broker: 2, Topic: "t"}}
+	const folders = 12
+	for i := range folders {
+		aside := cluster.Truncation{From: 5, Committed: 5, End: 7, TimeMs: 2000, DoubtfulPath: fmt.Sprint("/aside-", i)}
+		s.Folders[0].Truncations = append(s.Folders[0].Truncations, aside)
+	}
+	got := texts(checkTruncations(s))
+	if strings.Contains(got, "handover") || !strings.Contains(got, "a start could not use") || strings.Count(got, "/aside-") != folders {
+		t.Error(got)
+	}
+}
