@@ -57,6 +57,9 @@ func (r *batchReader) window(position int64, n int) ([]byte, error) {
 	return r.buffer[position-r.start:][:n], nil
 }
 
+// crcFrom is where the bytes that a batch's checksum covers begin: with its attributes.
+const crcFrom = 21
+
 // check returns the header of a batch whose checksum and structure are right.
 func (r *batchReader) check(position int64) (header record.Batch, size int64, err error) {
 	if position+record.HeaderSize > r.limit {
@@ -84,7 +87,6 @@ func (r *batchReader) check(position int64) (header record.Batch, size int64, er
 		return nil, 0, r.corrupt(position, err)
 	}
 	stated := header.CRC()
-	const crcFrom = 21 // attributes on
 	computed, err := r.checksum(crc32.MakeTable(crc32.Castagnoli), position+crcFrom, int64(total)-crcFrom)
 	if err != nil {
 		return nil, 0, err
@@ -96,6 +98,26 @@ func (r *batchReader) check(position int64) (header record.Batch, size int64, er
 		return nil, 0, err
 	}
 	return record.Batch(data), int64(total), nil
+}
+
+// isCutWithin reports whether a batch that reaches beyond the limit has lost its end. Otherwise its header is wrong: no
+// checksum covers the length.
+func (r *batchReader) isCutWithin(position int64) (bool, error) {
+	if position+record.HeaderSize > r.limit {
+		return true, nil
+	}
+	data, err := r.window(position, record.HeaderSize)
+	if err != nil {
+		return false, err
+	}
+	header := record.Batch(data)
+	plausible := header.Magic() == record.CurrentMagic && header.CheckHeader() == nil
+	if !plausible {
+		return false, nil
+	}
+	stated := header.CRC()
+	computed, err := r.checksum(crc32.MakeTable(crc32.Castagnoli), position+crcFrom, r.limit-position-crcFrom)
+	return computed != stated, err
 }
 
 func (r *batchReader) checksum(table *crc32.Table, position, length int64) (uint32, error) {

@@ -9,6 +9,7 @@ import (
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/record"
 )
 
 func TestAHoleBetweenSegmentsIsFoundAndRepaired(t *testing.T) {
@@ -130,5 +131,88 @@ func loseBeginning(t *testing.T, config LogConfig, listed bool) {
 	must.NoError(t, errors.Join(l.Repairer().RepairSegment(l.Damages()[0], math.MaxInt64, nothingLeft), m.Close(true)))
 	if found := openLog(t, openManager(t, testConfig(mem, testDir)), config).Damages(); len(found) > 0 {
 		t.Errorf("after a repair from a compacted copy: %v", found)
+	}
+}
+
+// stoppedWithSegments returns the disk of a log of several segments after a clean stop, the closed log, and its values.
+func stoppedWithSegments(t *testing.T) (*vfs.Mem, *Log, []string) {
+	mem := vfs.NewMem()
+	m := openManager(t, testConfig(mem, testDir))
+	l := openLog(t, m, movedConfig())
+	grow(t, l, 45, "v")
+	values := allValues(t, l)
+	must.NoError(t, m.Close(true))
+	return mem, l, values
+}
+
+func TestAGapThatNoCrashOfOursHasLeftIsAHole(t *testing.T) {
+	mem, closed, want := stoppedWithSegments(t)
+	segments, at := closed.published.segments, closed.location
+	last := segments[len(segments)-1].base
+	must.NoError(t, errors.Join(mem.Remove(segments[2].log.path()), mem.Remove(testDir+"/"+cleanShutdownName)))
+	points := testDir + "/recovery-point-offset-checkpoint"
+	for name, harm := range map[string]func(*vfs.Mem) error{
+		"moved, with an older list": func(disk *vfs.Mem) error {
+			older := segmentList{{0, segments[0].length()}}
+			return errors.Join(disk.Remove(points), vfs.WriteFile(disk, at.filePath(segmentListName), older.encode(), true))
+		},
+		"Apache's broker was killed": func(disk *vfs.Mem) error {
+			return errors.Join(
+				disk.Remove(at.filePath(segmentListName)),
+				vfs.WriteFile(disk, points, []byte("0\n1\nsongs 0 0\n"), true),
+				vfs.WriteFile(disk, at.filePath(offsetName(last, indexSuffix)), make([]byte, 4096), true),
+				vfs.WriteFile(disk, at.filePath(offsetName(last, timeIndexSuffix)), make([]byte, 4092), true),
+			)
+		},
+	} {
+		disk := mem.Clone()
+		must.NoError(t, harm(disk))
+		for start := range 2 {
+			l := openLog(t, openManager(t, testConfig(disk, testDir)), movedConfig())
+			disk = disk.Clone()
+			if found := l.Damages(); !l.LostTail() || len(found) != 1 || !found[0].IsHole() {
+				t.Fatalf("%s, start %d: damages %v", name, start, found)
+			}
+			values, _ := readAround(t, l)
+			if !slices.Equal(values, slices.Concat(want[:segments[2].base], want[segments[3].base:])) {
+				t.Errorf("%s, start %d: %d of %d values", name, start, len(values), len(want))
+			}
+		}
+	}
+}
+
+func TestACutFileHasAHoleWithAndWithoutTheList(t *testing.T) {
+	mem, closed, _ := stoppedWithSegments(t)
+	segments := closed.published.segments
+	for _, s := range []*segment{segments[1], segments[len(segments)-1]} {
+		data := content(t, mem, s.log.path())
+		lastBatch := 0
+		for batch, err := range record.All(data) {
+			must.NoError(t, err)
+			lastBatch = len(data) - len(batch)
+		}
+		longer := slices.Clone(data)
+		longer[lastBatch+9] ^= 1
+		for name, test := range map[string]struct {
+			data []byte
+			hole bool
+		}{
+			"cut in the records": {data[:len(data)-100], true},
+			"cut in the header":  {data[:lastBatch+20], true},
+			"a flipped length":   {longer, false},
+		} {
+			for _, listed := range []bool{true, false} {
+				disk := mem.Clone()
+				must.NoError(t, vfs.WriteFile(disk, s.log.path(), test.data, true))
+				if !listed {
+					must.NoError(t, disk.Remove(closed.location.filePath(segmentListName)))
+				}
+				l := openLog(t, openManager(t, testConfig(disk, testDir)), movedConfig())
+				readAround(t, l)
+				if found := l.Damages(); len(found) != 1 || found[0].IsHole() != test.hole {
+					t.Errorf("segment %d, %s, listed %v: %v", s.base, name, listed, found)
+				}
+			}
+		}
 	}
 }

@@ -72,6 +72,15 @@ func readBatches(reader *batchReader, from int64, expected, end cluster.Offset) 
 			} else if resyncErr != nil {
 				return nil, resyncErr
 			}
+			if next == limit && errors.Is(cause(err), errTorn) {
+				cut, readErr := reader.isCutWithin(position)
+				if readErr != nil {
+					return nil, readErr
+				}
+				if cut {
+					err = errHole
+				}
+			}
 			out.damaged = append(out.damaged, Damage{Path: reader.path(), From: position, To: next, Cause: cause(err)})
 			position = next
 			continue

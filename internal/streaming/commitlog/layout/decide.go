@@ -26,7 +26,7 @@ import (
 //	it ends at or below Plan.Flushed, the highest of:      no
 //	  the recovery point, the cleaner's checkpoint,
 //	  and the end of the last listed segment
-//	there is neither a recovery point nor a list           no: a log checkpoints before it rolls, so they were lost
+//	there is no recovery point                             no: a log checkpoints before it rolls, so it was lost
 //	otherwise                                              yes, from Plan.Flushed on
 //
 // The segments are judged in their order, and for each the rows in theirs:
@@ -39,12 +39,14 @@ import (
 //	batches beyond the next segment's base   the log ends with them (b)        one copy goes aside (overlap.go)
 //	bytes after the segment's whole content  are cut                           are cut
 //	other bytes after the last batch         the log ends before them          damage (c)
-//	a gap before the next segment            the log ends before it (d)        stays; a hole if the list says so (holes.go)
+//	a gap before the next segment            the log ends before it (d)        stays; a hole if the list says so (e)
 //
 //	(a) unless the leader epoch checkpoint has it
 //	(b) if the two segments have different leader epochs there
 //	(c) in the last segment, only if a clean stop says where it ended; otherwise they are cut
-//	(d) unless another program's cleaner has left it, or no segment could span it
+//	(d) unless another program's cleaner has left it, or no segment could span it. If Apache's broker wrote the log last, the
+//	    gap stays, as with that broker, and is a hole
+//	(e) see holes.go; also if the list ends before it, and no recovery point says whether it is the work of a crash
 //
 // start.go decides where the log begins.
 
@@ -97,6 +99,7 @@ type kept struct {
 	// whole reports that it was read, and that no batch is missing at its end.
 	whole   bool
 	overlap bool // the next segment takes its last offsets
+	short   bool // a gap follows that a crash can have left, and that no list shows
 }
 
 func (d *decision) add(step Step) { d.plan.Steps = append(d.plan.Steps, step) }
@@ -147,7 +150,7 @@ func (d *decision) crashCanHaveChanged(s Segment) bool {
 	case d.rest[0].Base <= d.plan.Flushed:
 		return false
 	}
-	return d.RecoveryPoint.Known || d.Listed != nil
+	return d.RecoveryPoint.Known
 }
 
 // judged is a segment with the runs that stay so far.
@@ -157,6 +160,7 @@ type judged struct {
 	size    int64 // after a Cut
 	damaged bool  // it keeps bytes that are no intact batches
 	overlap bool
+	short   bool
 }
 
 func (s *judged) end() cluster.Offset {
@@ -275,13 +279,17 @@ func (d *decision) judgeClosedEnd(s *judged) {
 	}
 	complete := s.end() == next || d.isCompleteByList(s)
 	trailing := s.intactSize() < s.size
+	crash := d.crashCanHaveChanged(s.Segment)
+	unexplained := !trailing && !d.explainsGap(s, next)
 	switch {
 	case complete && trailing:
 		d.cut(s, len(s.runs), Surplus)
 	case complete:
-	case d.crashCanHaveChanged(s.Segment) && (trailing || !d.explainsGap(s, next)):
+	case crash && (trailing || (unexplained && !d.Traces.Preallocated)):
 		d.removeRest(LostEnd)
 	default:
+		beyondList := d.Listed != nil && !d.Clean && next > d.plan.Flushed
+		s.short = unexplained && (crash || beyondList)
 		s.damaged = s.damaged || trailing
 		d.unproven = d.unproven || next > d.plan.Flushed
 	}
@@ -367,8 +375,8 @@ func (d *decision) keep(s *judged) {
 		step.Action = Reindex
 		d.add(step)
 	}
-	whole := !s.damaged && s.Size >= d.listedSize(s.Base)
-	d.kept = append(d.kept, kept{base: s.Base, size: s.Size, end: s.end(), whole: whole, overlap: s.overlap})
+	whole := !s.damaged && !s.short && s.Size >= d.listedSize(s.Base)
+	d.kept = append(d.kept, kept{base: s.Base, size: s.Size, end: s.end(), whole: whole, overlap: s.overlap, short: s.short})
 }
 
 func (s *judged) hasInnerDamage() bool {

@@ -41,6 +41,7 @@ func outline(p Plan) string {
 
 func TestPrecedence(t *testing.T) {
 	gap := []Segment{segment(0, 8, 1), segment(10, 20, 1)}
+	later := []Segment{segment(0, 5, 1), segment(5, 8, 1), gap[1]}
 	cleaned := []Segment{sparse(gap[0]), gap[1]}
 	for name, test := range map[string]struct {
 		folder Folder
@@ -48,6 +49,9 @@ func TestPrecedence(t *testing.T) {
 	}{
 		"a gap after the recovery point":  {Folder{Segments: gap, RecoveryPoint: at(0)}, "end 8, remove aside 10-20"},
 		"without a recovery point":        {Folder{Segments: gap}, "end 20, sync"},
+		"after an older list":             {Folder{Segments: later, Listed: []Listed{{0, 5}}}, "end 20, sync, hole 8-10"},
+		"after it, and a recovery point":  {Folder{Segments: later, Listed: []Listed{{0, 5}}, RecoveryPoint: at(5)}, "end 8, remove aside 10-20"},
+		"after a kill of Apache's broker": {Folder{Segments: gap, RecoveryPoint: at(0), Traces: Traces{Preallocated: true}}, "end 20, sync, hole 8-10"},
 		"below the recovery point":        {Folder{Segments: gap, RecoveryPoint: at(10)}, "end 20"},
 		"below the cleaner's checkpoint":  {Folder{Segments: gap, RecoveryPoint: at(0), Cleaned: at(10)}, "end 20"},
 		"after a clean stop":              {Folder{Segments: gap, RecoveryPoint: at(0), Clean: true}, "end 20, sync"},

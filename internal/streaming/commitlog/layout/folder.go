@@ -42,11 +42,12 @@ type Listed struct {
 	Size int64 // above 0
 }
 
-// Traces are what segments leave behind when they are deleted.
+// Traces are what deleted segments and earlier programs leave behind.
 type Traces struct {
 	OffsetIndexes, TimeIndexes []cluster.Offset // of all such files, with or without their segment
 	Renamed                    []cluster.Offset // of the segments that a broker was deleting or replacing
 	Placeholder                bool             // an earlier version has noted that the first segment is one
+	Preallocated               bool             // the last segment's indexes are as Apache's broker leaves them when it is killed
 }
 
 // Segment is a file of batches.

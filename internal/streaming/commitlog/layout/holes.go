@@ -46,6 +46,11 @@ func (d *decision) findHoles() {
 			short[k.base] = true
 		}
 	}
+	for i, k := range d.kept {
+		if k.short && !short[k.base] {
+			d.addHole(i, k.size+unknownSize)
+		}
+	}
 }
 
 // isUnlistedCopy reports whether the list lacks a segment that it would have if the log had written it.

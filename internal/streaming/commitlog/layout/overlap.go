@@ -51,7 +51,7 @@ func (d *decision) later(i int) *judged {
 
 // isUndoneTruncation reports whether a power loss may have restored the batches that a truncation had removed before a roll.
 func (d *decision) isUndoneTruncation(s *judged, shared int, next *judged) bool {
-	if d.Clean || !d.isUnflushed(s.Segment, d.rest, s.end()) || (!d.RecoveryPoint.Known && d.Listed == nil) {
+	if d.Clean || !d.isUnflushed(s.Segment, d.rest, s.end()) || !d.RecoveryPoint.Known {
 		return false
 	}
 	return len(next.runs) == 0 || (next.runs[0].First == next.Base && next.runs[0].Epoch != s.runs[shared].Epoch)
