@@ -146,6 +146,9 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 			found.add(Critical, fmt.Sprintf("%s lacks segments that its list names: %s.", folder, admin.Some(missing)),
 				"Start the broker, or restart it: it copies them from other replicas, or reads them from tiered storage. "+gapRemedy)
 		}
+		if !ran && len(found) == before && !log.unsure {
+			found = append(found, start.checkHoles()...)
+		}
 		if !ran { // a running broker changes its files between two reads
 			planned = append(planned, start.checkPlan()...)
 		}

@@ -45,6 +45,17 @@ func (s nextStart) missingListed() (names []string) {
 
 func segmentName(base cluster.Offset) string { return fmt.Sprintf("%020d.log", base) }
 
+// checkHoles names the gaps that a start would take for lost records, although a cleaner may have been at work.
+func (s nextStart) checkHoles() (found Findings) {
+	for _, step := range s.plan.Steps {
+		if lacks := step.Offsets; step.Action == layout.Hole && lacks.First < lacks.Next {
+			found.add(Warning, fmt.Sprintf("%s lacks the offsets %d to %d, and a start will look for them on other replicas.",
+				s.path, lacks.First, lacks.Next-1), gapRemedy)
+		}
+	}
+	return found
+}
+
 // checkPlan names what a start would take out of the log, apart from a torn end.
 func (s nextStart) checkPlan() (found Findings) {
 	taken := map[layout.Rule][]string{}

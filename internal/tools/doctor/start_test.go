@@ -94,3 +94,20 @@ func TestAHandoverDoesNotExplainWhatAStartKeptAside(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestAHoleThatAStartWouldFindIsNamed(t *testing.T) {
+	folder := filepath.Join(t.TempDir(), "t-0")
+	writeSegment(t, folder, 0, 2)
+	writeSegment(t, folder, 4, 6)
+	for path, data := range map[string][]byte{
+		"../recovery-point-offset-checkpoint":   []byte("0\n1\nt 0 0\n"),
+		"00000000000000000002.snapshot.deleted": nil,
+		"00000000000000000004.index":            make([]byte, 4096),
+		"00000000000000000004.timeindex":        make([]byte, 4092),
+	} {
+		must.NoError(t, os.WriteFile(filepath.Join(folder, path), data, 0o600))
+	}
+	if got := texts(diagnosed(t, filepath.Dir(folder))); !strings.Contains(got, "lacks the offsets 2 to 3") {
+		t.Errorf("%q", got)
+	}
+}
