@@ -22,6 +22,10 @@ func (b *broker) compact() {
 	logs := b.logs.All()
 	sizes := make([]int64, len(logs))
 	for i, l := range logs {
+		// The cleaner stops at the recovery point. A round of flushes moves that every 30 s, but few runs last as long.
+		if l.Compacted() && b.w.OneIn(2) {
+			_ = l.Flush() // a failure takes the log offline
+		}
 		sizes[i] = l.Size()
 	}
 	b.logs.Compact()
