@@ -592,7 +592,7 @@ func TestOffsetsExpireByTheEarlierClock(t *testing.T) {
 			elect(c, 1)
 			code := commit(t, c, "g", classic.JoinResult{Generation: -1}, 7)
 			time.Sleep(8 * 24 * time.Hour)
-			if got := committed(t, c, "g"); code != nil || int64(got) != test.want {
+			if got := committed(t, c, "g"); code != nil || got != test.want {
 				t.Error(name, code, got)
 			}
 		})

@@ -140,9 +140,9 @@ func NextTopicGeneration() Op { return Op{Kind: OpSet, Path: topicGeneration, Ve
 func (r *Registry) MarkTopicsDeleted(ctx context.Context, topics []string) []error {
 	errs := make([]error, len(topics))
 	created := make([]jute.Zxid, len(topics)) // of the topics that are meant; 0 before the first read
-	waiting := make([]int, len(topics))
-	for i := range waiting {
-		waiting[i] = i
+	var waiting []int
+	for i := range topics {
+		waiting = append(waiting, i)
 	}
 	for len(waiting) > 0 {
 		reads := []zkclient.Op{zkclient.Exists(topicGeneration, false)}
