@@ -599,6 +599,25 @@ func TestCommitsAloneDoNotRenewASessionThatRanOutInAPause(t *testing.T) {
 	}
 }
 
+func TestOneHeartbeatDoesNotRenewASessionThatRanOutInAPause(t *testing.T) {
+	for heartbeats, stays := range map[int]bool{1: false, 2: true} {
+		b := newBench(t, testSettings())
+		b.stable()
+		generation := b.g.Generation()
+		b.g.members.byID["id-a"].sessionTimeout = 45 * time.Second
+		b.now = b.now.Add(time.Minute)
+		b.g.Postpone(statemachine.Pause{Length: time.Minute, End: b.now})
+		for range heartbeats {
+			_ = b.g.Heartbeat(b.now, &HeartbeatRequest{MemberID: "id-a", Generation: generation})
+			b.pass(3 * time.Second)
+		}
+		b.pass(3 * time.Second)
+		if got := b.g.members.byID["id-a"] != nil; got != stays {
+			t.Errorf("after %d heartbeats, stays is %v", heartbeats, got)
+		}
+	}
+}
+
 func TestMembersHaveAShortTimeAfterAPause(t *testing.T) {
 	b := newBench(t, testSettings())
 	b.stable()

@@ -29,6 +29,8 @@ type member struct {
 	deadline time.Time // of the session; zero while a waiting request replaces the heartbeats
 	// lapsed is set if the session ran out in a pause of the process, until it is extended.
 	lapsed bool
+	// onProbation is set by the first heartbeat of a lapsed member. Invariant: it implies lapsed.
+	onProbation bool
 }
 
 type waitingJoin struct {
@@ -122,6 +124,22 @@ func (g *Group) remove(m *member, now time.Time, out *Effects) {
 func (g *Group) extendSession(m *member, now time.Time) {
 	m.deadline = now.Add(m.sessionTimeout)
 	m.lapsed = false
+	m.onProbation = false
+	g.schedule(m.deadline)
+}
+
+// probation is how long a lapsed member has for its second heartbeat. The usual interval is 3 s.
+const probation = 5 * time.Second
+
+// noteHeartbeat extends the session. The first heartbeat of a lapsed member may have waited in the socket during the
+// pause, and its client may have given up since. So only the second one counts in full.
+func (g *Group) noteHeartbeat(m *member, now time.Time) {
+	if !m.lapsed || m.onProbation || m.sessionTimeout <= probation {
+		g.extendSession(m, now)
+		return
+	}
+	m.onProbation = true
+	m.deadline = now.Add(probation)
 	g.schedule(m.deadline)
 }
 
@@ -177,7 +195,7 @@ func (g *Group) Heartbeat(now time.Time, r *HeartbeatRequest) *kerr.Error {
 	if g.state == Empty {
 		return kerr.UnknownMemberID
 	}
-	g.extendSession(g.members.byID[r.MemberID], now)
+	g.noteHeartbeat(g.members.byID[r.MemberID], now)
 	if g.state == PreparingRebalance {
 		return kerr.RebalanceInProgress
 	}
