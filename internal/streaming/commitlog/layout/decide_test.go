@@ -98,3 +98,16 @@ func TestEvidenceSparesScans(t *testing.T) {
 		}
 	}
 }
+
+func TestAListOverrulesTheTracesOfALostBeginning(t *testing.T) {
+	for firstListed, want := range map[cluster.Offset]bool{10: true, 20: false} {
+		f := Folder{
+			Segments: []Segment{{Base: 20, Size: 100}, {Base: 30, Size: 100}},
+			Listed:   []Listed{{firstListed, 100}},
+			Epochs:   []cluster.EpochStart{{Epoch: 1, Start: 10}},
+		}
+		if lost, found := f.LostBeginning(); found != want {
+			t.Errorf("the list begins at %d: lost %v, %t", firstListed, lost, found)
+		}
+	}
+}

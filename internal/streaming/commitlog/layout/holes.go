@@ -105,8 +105,12 @@ func (d *decision) tracedBeginning() (base cluster.Offset, found bool) {
 	return base, indexed && len(d.Epochs) > 0 && d.Epochs[0].Start < d.kept[0].base
 }
 
-// LostBeginning returns the offsets that any trace shows to be missing before the first segment.
+// LostBeginning returns the offsets that any trace shows to be missing before the first segment. A list that begins
+// there overrules the traces: retention shortens it first, and the leader epochs later.
 func (f *Folder) LostBeginning() (lost Range, found bool) {
+	if len(f.Listed) > 0 && len(f.Segments) > 0 && f.Listed[0].Base >= f.Segments[0].Base {
+		return Range{}, false
+	}
 	base, found := f.missingBase(f.LogStart.Offset)
 	if !found || f.Remote {
 		return Range{}, false
