@@ -142,3 +142,22 @@ func TestDirectoriesShareTheThreadsOfTheCleaner(t *testing.T) {
 		}
 	})
 }
+
+func TestTheFirstCleaningFollowsTheConfiguredBackoff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := testConfig(vfs.NewMem(), "/a")
+		config.Compact = true
+		m := openManager(t, config)
+		synctest.Wait()
+		quick := DefaultCleanerConfig()
+		quick.Backoff = 100 * time.Millisecond
+		_, _, l := giveWork(t, m, "/a")
+		dirty := l.Size()
+		m.SetCleaner(quick)
+		time.Sleep(2 * quick.Backoff)
+		synctest.Wait()
+		if l.Size() >= dirty {
+			t.Errorf("the log still has its %d bytes", dirty)
+		}
+	})
+}

@@ -47,20 +47,22 @@ type cleaner struct {
 	m    *Manager
 	rate *quota.Rate // bytes read and written
 
-	mu          sync.Mutex
-	config      CleanerConfig
-	threads     chan struct{}      // has an element for each one in use; its capacity is config.Threads
-	uncleanable map[*Log]time.Time // logs that could not be cleaned, and when to try again
+	mu           sync.Mutex
+	config       CleanerConfig
+	threads      chan struct{}      // has an element for each one in use; its capacity is config.Threads
+	reconfigured chan struct{}      // is closed and replaced when config changes
+	uncleanable  map[*Log]time.Time // logs that could not be cleaned, and when to try again
 }
 
 func newCleaner(m *Manager) *cleaner {
 	c := &cleaner{m: m, rate: quota.NewRate(10, 300*time.Millisecond), config: DefaultCleanerConfig(), uncleanable: map[*Log]time.Time{}}
 	c.threads = make(chan struct{}, c.config.Threads)
+	c.reconfigured = make(chan struct{})
 	return c
 }
 
-// SetCleaner changes how logs are compacted. The new rate applies immediately, the other settings
-// after the current run.
+// SetCleaner changes how logs are compacted. The new rate and backoff apply immediately, the other
+// settings after the current run.
 func (m *Manager) SetCleaner(config CleanerConfig) {
 	c := m.cleaner
 	c.mu.Lock()
@@ -69,6 +71,8 @@ func (m *Manager) SetCleaner(config CleanerConfig) {
 		c.threads = make(chan struct{}, config.Threads)
 	}
 	c.config = config
+	close(c.reconfigured)
+	c.reconfigured = make(chan struct{})
 	limit := quota.Unlimited
 	if config.BytesPerSecond < math.MaxInt64 {
 		limit = int64(config.BytesPerSecond)
@@ -80,14 +84,29 @@ func (m *Manager) SetCleaner(config CleanerConfig) {
 const backoffMin = 10 * time.Millisecond
 
 func (k *keeper) runCleaner() {
-	m := k.m
 	for {
-		m.cleaner.run(k.logs)
-		m.cleaner.mu.Lock()
-		backoff := m.cleaner.config.Backoff
-		m.cleaner.mu.Unlock()
-		if !m.pause(max(backoff, backoffMin)) {
+		k.m.cleaner.run(k.logs)
+		if !k.m.cleaner.backOff() {
 			return
+		}
+	}
+}
+
+// backOff waits between two runs. It returns false if the manager stops before that. A broker sets the backoff only
+// during the first wait.
+func (c *cleaner) backOff() bool {
+	began := time.Now()
+	for {
+		c.mu.Lock()
+		backoff := max(c.config.Backoff, backoffMin)
+		reconfigured := c.reconfigured
+		c.mu.Unlock()
+		select {
+		case <-time.After(backoff - time.Since(began)):
+			return true
+		case <-c.m.stop:
+			return false
+		case <-reconfigured:
 		}
 	}
 }
