@@ -173,7 +173,7 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name:    "heartbeats do not count",
-		Edits:   stmt(inGroup+"classic/member.go", "	g.extendSession(g.members.byID[r.MemberID], now)\n", ""),
+		Edits:   stmt(inGroup+"classic/member.go", "	g.noteHeartbeat(g.members.byID[r.MemberID], now)\n", ""),
 		Proves:  []string{"member-expelled"},
 		Because: "members that are alive are expelled",
 	},
