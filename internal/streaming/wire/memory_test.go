@@ -163,20 +163,18 @@ func TestLargeRequestsDoNotWaitForEachOther(t *testing.T) {
 	large := encodedRequest(produceRequest(2 << 20))
 	synctest.Test(t, func(t *testing.T) {
 		_, listener := pipeServer(t, ServerOptions{MaxMemoryBytes: 3 << 20}, answering(0, new(atomic.Int64)))
-		var clients []net.Conn
+		var clients sync.WaitGroup
 		for range 20 {
 			client := listener.dial()
 			defer client.Close()
-			clients = append(clients, client)
-			go func() {
+			clients.Go(func() {
 				_, _ = client.Write(large[:200<<10])
 				time.Sleep(time.Second)
 				_, _ = client.Write(large[200<<10:])
-			}()
+				readAnswer(t, client) // immediately: a pipe has no buffer, so a client that reads later is slow
+			})
 		}
-		for _, client := range clients {
-			readAnswer(t, client)
-		}
+		clients.Wait()
 	})
 }
 
