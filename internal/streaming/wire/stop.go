@@ -88,10 +88,14 @@ func (c *conn) hasUnrepeatable(last *Request) bool {
 // drain stops reading, and ends the connection when all requests that were handled have been answered.
 func (c *conn) drain() {
 	c.mu.Lock()
+	defer c.mu.Unlock()
+	if errors.Is(c.mu.err, errDrained) {
+		return
+	}
 	c.mu.draining = true
 	c.mu.room.Broadcast()
-	c.mu.Unlock()
 	c.stopReading()
+	// Under the lock, the writer cannot end first. This deadline would then cut linger short.
 	_ = c.socket.SetReadDeadline(time.Unix(1, 0))
 	c.wake.Wake()
 }
