@@ -100,10 +100,10 @@ func (r *batchReader) check(position int64) (header record.Batch, size int64, er
 	return record.Batch(data), int64(total), nil
 }
 
-// isCutWithin reports whether a batch that reaches beyond the limit has lost its end. Otherwise its header is wrong: no
+// isCutWithin reports whether a batch that reaches beyond end has lost its rest. Otherwise its header is wrong: no
 // checksum covers the length.
-func (r *batchReader) isCutWithin(position int64) (bool, error) {
-	if position+record.HeaderSize > r.limit {
+func (r *batchReader) isCutWithin(position, end int64) (bool, error) {
+	if position+record.HeaderSize > end {
 		return true, nil
 	}
 	data, err := r.window(position, record.HeaderSize)
@@ -116,8 +116,22 @@ func (r *batchReader) isCutWithin(position int64) (bool, error) {
 		return false, nil
 	}
 	stated := header.CRC()
-	computed, err := r.checksum(crc32.MakeTable(crc32.Castagnoli), position+crcFrom, r.limit-position-crcFrom)
+	computed, err := r.checksum(crc32.MakeTable(crc32.Castagnoli), position+crcFrom, end-position-crcFrom)
 	return computed != stated, err
+}
+
+// encloses reports whether a later position is within the records of the damaged batch at a position.
+func (r *batchReader) encloses(position, later int64) (bool, error) {
+	data, err := r.window(position, record.HeaderSize)
+	if err != nil {
+		return false, err
+	}
+	size, err := record.PeekSize(data)
+	within := err == nil && position+record.HeaderSize <= later && later < position+int64(size)
+	if !within {
+		return false, nil
+	}
+	return r.isCutWithin(position, later)
 }
 
 func (r *batchReader) checksum(table *crc32.Table, position, length int64) (uint32, error) {

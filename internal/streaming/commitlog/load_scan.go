@@ -150,6 +150,9 @@ func (v *survey) summarize(i int, reader *batchReader, found *segmentScan, from 
 		case run.From > previous.To:
 			continues = false
 			run.AfterZeros, err = hasZeroSector(reader, previous.To, run.From)
+			if err == nil {
+				run.Enclosed, err = reader.encloses(previous.To, run.From)
+			}
 			if err == nil && isLast {
 				var confirmed bool
 				confirmed, err = reader.damageLeadsTo(previous.To, previous.Next, b)

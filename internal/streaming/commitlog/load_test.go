@@ -8,6 +8,7 @@ import (
 
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
 
@@ -104,5 +105,28 @@ func TestALogStartThatMovesBackHasItsEpochs(t *testing.T) {
 	must.NoError(t, vfs.WriteFile(disk, testDir+"/songs-0/"+epochCheckpointName, encodeEpochs([]epochEntry{{4, 250}}), true))
 	if epoch := reopened(t, disk).EpochForOffset(150); epoch != 2 {
 		t.Errorf("offset 150 is of epoch %d", epoch)
+	}
+}
+
+// A value can have batches, as in a topic that backs up other topics. They are no batches of this log.
+func TestBatchesInATornValueAreNotServed(t *testing.T) {
+	var value []byte
+	for offset := range cluster.Offset(3) {
+		inner := batchOf(t, record.DefaultOptions(), 1, "foreign")
+		inner.SetBaseOffset(500 + offset)
+		inner.SetLeaderEpoch(7)
+		value = append(value, inner...)
+	}
+	for _, zeros := range []int{0, 20} { // the file has its new size, or not
+		killed := vfs.NewMem()
+		l := openLog(t, steppedCleaner(t, killed, newClock(1)), DefaultLogConfig())
+		copyBatches(t, l, 1, 0, 1)
+		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, string(value)))
+		disk, path := killed.Clone(), l.published.active().log.path()
+		data := content(t, disk, path)
+		must.NoError(t, vfs.WriteFile(disk, path, slices.Concat(data[:len(data)-20], make([]byte, zeros)), true))
+		if l = reopened(t, disk); l.EndOffset() != 2 || l.LatestEpoch() != 1 || len(l.Damages()) > 0 {
+			t.Errorf("%d zeros: the log ends at %d in epoch %d, with the damages %v", zeros, l.EndOffset(), l.LatestEpoch(), l.Damages())
+		}
 	}
 }

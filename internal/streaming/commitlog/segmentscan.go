@@ -73,7 +73,7 @@ func readBatches(reader *batchReader, from int64, expected, end cluster.Offset) 
 				return nil, resyncErr
 			}
 			if next == limit && errors.Is(cause(err), errTorn) {
-				cut, readErr := reader.isCutWithin(position)
+				cut, readErr := reader.isCutWithin(position, limit)
 				if readErr != nil {
 					return nil, readErr
 				}

@@ -34,6 +34,7 @@ import (
 //	finding                                  if a crash can have done it       otherwise
 //	---------------------------------------  --------------------------------  -----------------------------------------
 //	zeros between batches                    the log ends before them          damage
+//	batches within a damaged batch           the log ends before that one      damage
 //	other damage between batches             damage                            damage
 //	a lower leader epoch                     the log ends before it (a)        stays
 //	batches beyond the next segment's base   the log ends with them (b)        one copy goes aside (overlap.go)
@@ -250,9 +251,9 @@ func (d *decision) keepsUnconfirmed(s *judged) bool {
 func (d *decision) judgeRuns(s *judged) {
 	crash := d.crashCanHaveChanged(s.Segment)
 	for i, run := range s.runs {
-		if run.AfterZeros && run.First > d.plan.Flushed {
+		if rule, found := d.unfinishedWrite(s, i); found {
 			if crash {
-				d.endLog(s, i, Unwritten)
+				d.endLog(s, i, rule)
 				return
 			}
 			d.unproven = true
@@ -269,6 +270,16 @@ func (d *decision) judgeRuns(s *judged) {
 		}
 		d.latestEpoch = run.Epoch
 	}
+}
+
+// unfinishedWrite reports whether the damage before the i-th run looks like a write that a crash has interrupted.
+func (d *decision) unfinishedWrite(s *judged, i int) (rule Rule, found bool) {
+	run := s.runs[i]
+	if run.AfterZeros && run.First > d.plan.Flushed {
+		return Unwritten, true
+	}
+	before := judged{Segment: s.Segment, runs: s.runs[:i]}
+	return TornEnd, run.Enclosed && before.end() >= d.plan.Flushed
 }
 
 // judgeClosedEnd looks between the last batch of a segment and the next segment.

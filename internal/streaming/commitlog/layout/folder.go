@@ -94,4 +94,6 @@ type Run struct {
 	Epoch       cluster.LeaderEpoch
 	// AfterZeros reports that the damage before the run has a sector of zeros, as data that did not reach the disk leaves it.
 	AfterZeros bool
+	// Enclosed reports that the run begins within the damaged batch before it. It can be part of a record's value.
+	Enclosed bool
 }
