@@ -75,7 +75,7 @@ func (e *examiner) apply(s *segment, found *segmentScan, truncations uint64) (do
 	if !slices.Contains(e.published.segments, s) {
 		return false, errSegmentDeleted
 	}
-	if err := e.checker.applyScan(s, found, s == e.published.active()); err != nil {
+	if err := e.checker.applyScan(s, found); err != nil {
 		return false, e.location.fail(err)
 	}
 	e.published.hints.clear()

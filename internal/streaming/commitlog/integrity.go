@@ -368,7 +368,7 @@ func (c *checker) fits(s *segment, header record.Batch, position int64, expected
 var recoveryBuffers = sync.Pool{New: func() any { b := make([]byte, recoveryBuffer); return &b }}
 
 // applyScan adopts the damages that a scan has found, and rebuilds the indexes.
-func (c *checker) applyScan(s *segment, found *segmentScan, active bool) error {
+func (c *checker) applyScan(s *segment, found *segmentScan) error {
 	known := s.integrity.damages()
 	if len(found.damaged) > 0 {
 		c.location.some.damaged.Store(true)
@@ -392,5 +392,5 @@ func (c *checker) applyScan(s *segment, found *segmentScan, active bool) error {
 			}
 		}
 	}
-	return s.rebuildIndexes(found, c.location.config.Load().IndexIntervalBytes, active)
+	return s.rebuildIndexes(found, c.location.config.Load().IndexIntervalBytes)
 }

@@ -197,7 +197,7 @@ func (l *loader) adoptDamage(s *segment, end cluster.Offset, epochAt func(cluste
 	if err != nil {
 		return err
 	}
-	return l.checker.applyScan(s, found, l.isLast(s))
+	return l.checker.applyScan(s, found)
 }
 
 // recover rebuilds a segment's indexes and leader epochs from the batches that the survey has verified. After a crash, those

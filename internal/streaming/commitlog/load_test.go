@@ -130,3 +130,24 @@ func TestBatchesInATornValueAreNotServed(t *testing.T) {
 		}
 	}
 }
+
+// After a clean stop, retention takes the age of a segment from the last entry of its time index.
+func TestARebuiltTimeIndexKeepsTheNewestRecord(t *testing.T) {
+	disk, config := vfs.NewMem(), DefaultLogConfig()
+	config.RetentionMs = 1000
+	disk.Now = newClock(someTime).now
+	m := steppedCleaner(t, disk, newClock(someTime))
+	l := openLog(t, m, config)
+	keyed(t, l, someTime-5000, "old", strings.Repeat("x", int(config.IndexIntervalBytes)))
+	keyed(t, l, someTime-5000, "indexed", "v")
+	keyed(t, l, someTime, "new", "v")
+	l.SetHighWatermark(l.EndOffset())
+	must.NoError(t, m.Close(true))
+	must.NoError(t, disk.Remove(l.location.filePath(offsetName(0, indexSuffix))))
+	must.NoError(t, steppedCleaner(t, disk, newClock(someTime)).Close(true))
+	l = openLog(t, steppedCleaner(t, disk, newClock(someTime)), config)
+	must.NoError(t, l.deleteOld(someTime))
+	if l.StartOffset() != 0 {
+		t.Errorf("retention has deleted the records below %d", l.StartOffset())
+	}
+}

@@ -351,7 +351,7 @@ func (s *segment) loadMaxLocked() error {
 }
 
 // rebuildIndexes rebuilds the indexes from the batches of a scan and those appended since then.
-func (s *segment) rebuildIndexes(found *segmentScan, interval int32, active bool) error {
+func (s *segment) rebuildIndexes(found *segmentScan, interval int32) error {
 	s.edits.Add(1)
 	s.index.Lock()
 	err := errors.Join(s.index.offsets.truncate(s.files, 0), s.index.times.truncate(s.files, 0))
@@ -373,7 +373,8 @@ func (s *segment) rebuildIndexes(found *segmentScan, interval int32, active bool
 	if err != nil {
 		return err
 	}
-	return unlessFull(s.flushIndexes(!active))
+	// The active segment needs its largest timestamp, too: a clean stop writes that entry only after an append.
+	return unlessFull(s.flushIndexes(true))
 }
 
 // truncateIndexes drops the entries at and above an offset.

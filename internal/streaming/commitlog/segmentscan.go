@@ -376,5 +376,5 @@ func (c *checker) rescan(s *segment) error {
 	if s.fullSize.Load() > 0 {
 		found.addMissingEnd(s, now.endOf(at))
 	}
-	return c.applyScan(s, found, at == len(now.segments)-1)
+	return c.applyScan(s, found)
 }
