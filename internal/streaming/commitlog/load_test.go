@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"io/fs"
 	"slices"
 	"strings"
 	"syscall"
@@ -149,5 +150,26 @@ func TestARebuiltTimeIndexKeepsTheNewestRecord(t *testing.T) {
 	must.NoError(t, l.deleteOld(someTime))
 	if l.StartOffset() != 0 {
 		t.Errorf("retention has deleted the records below %d", l.StartOffset())
+	}
+}
+
+// unreadableMark fails to look up the mark of a clean stop.
+type unreadableMark struct{ vfs.FS }
+
+func (u unreadableMark) Stat(path string) (fs.FileInfo, error) {
+	if strings.HasSuffix(path, cleanShutdownName) {
+		return nil, syscall.EIO
+	}
+	return u.FS.Stat(path)
+}
+
+// A mark that outlasts a start would make the next crash look like a clean stop.
+func TestNoLogRunsWithTheMarkOfACleanStop(t *testing.T) {
+	disk, _ := damageLog(t)
+	m, err := Open(testConfig(unreadableMark{disk}, testDir))
+	if err == nil {
+		_, missing := disk.Stat(testDir + "/" + cleanShutdownName)
+		t.Errorf("the start has ignored the error; the mark is still there: %v", missing == nil)
+		must.NoError(t, m.Close(false))
 	}
 }

@@ -156,9 +156,12 @@ func (d *Directory) readCheckpoints(onDamage func(path string, damage error) err
 		checkpoint.of.fs, checkpoint.of.path, checkpoint.of.offsets = d.FS, path, offsets
 		checkpoint.of.written = maps.Clone(offsets)
 	}
-	_, missing := d.FS.Stat(filepath.Join(d.Path, cleanShutdownName))
-	d.CleanShutdown = missing == nil
-	return nil
+	_, err := d.FS.Stat(filepath.Join(d.Path, cleanShutdownName))
+	d.CleanShutdown = err == nil
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }
 
 // setAside renames a damaged checkpoint. All are derived: without them more is recovered and cleaned, and a follower learns
