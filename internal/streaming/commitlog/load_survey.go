@@ -237,9 +237,9 @@ func (v *survey) isPreallocated(s *segment) (bool, error) {
 	return last == [offsetEntrySize]byte{}, errors.Join(err, file.Close())
 }
 
-// lacksIndexes reports whether a segment that was found at the start has lost an index. An empty one
-// needs none: a reader of a bare log creates only the .log file. The time index of batches without
-// timestamps is empty; the first batch and those after the last index entry stand for all.
+// lacksIndexes reports whether a segment that was found at the start has lost an index. An empty segment
+// needs none: a reader of a bare log creates only the .log file. An empty time index is right if no batch
+// has a timestamp. Only the first batch and those after the last offset index entry are checked for one.
 func (s *segment) lacksIndexes() (bool, error) {
 	size := s.length()
 	missing := s.index.offsets.onDisk == noIndexFile || s.index.times.onDisk == noIndexFile
