@@ -7,6 +7,7 @@ package folders
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -140,7 +141,12 @@ func write(t testing.TB, kind Kind, clean bool) *Stopped {
 	w.appendUpTo(3)
 	w.stop()
 	for _, name := range Checkpoints {
-		w.oldCheckpoints[name], _ = vfs.ReadFile(w.disk, path.Join(Dir, name)) // a missing one is nil
+		data, err := vfs.ReadFile(w.disk, path.Join(Dir, name))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		must.NoError(t, err)
+		w.oldCheckpoints[name] = data
 	}
 	w.open()
 	total := 3 * batchesPerSegment
