@@ -100,7 +100,7 @@ func stillMissing(s *admin.ClusterState, change *journal.Change, replica journal
 // checkTruncations lists the records that replicas had, and that their partitions no longer have.
 func checkTruncations(s *admin.ClusterState) Findings {
 	var found Findings
-	var uncommitted, inFlight, keptAside []string
+	var removed removals
 	for _, f := range s.Folders {
 		if s.Topic(f.Topic) == nil { // deleted, or the user may not see it
 			continue
@@ -155,37 +155,49 @@ func checkTruncations(s *admin.ClusterState) Findings {
 				lost(fmt.Sprintf("Acknowledged records of %s may be lost: broker %d removed %s at %s, and kept no copy.",
 					name, f.Broker, offsetsText(t), admin.TimeText(at)), "Let the producers send the records again.")
 			default:
-				where := fmt.Sprintf("broker %d, %s", f.Broker, admin.TimeText(at))
-				if t.DoubtfulPath != "" {
-					where += ", kept for a week in " + t.DoubtfulPath
-				}
-				records := fmt.Sprintf("%s of %s (%s)", offsetsText(t), name, where)
-				// A handover says nothing of what a start has taken out, and such a folder cannot be told from a follower's.
-				mayBeOfAStart := t.DoubtfulPath != "" && t.Committed == t.From
-				switch tp := (cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}); {
-				case mayBeOfAStart:
-					keptAside = append(keptAside, records)
-				case journal.HandedOver(s.Waves, tp, cluster.BrokerID(f.Broker), at):
-					inFlight = append(inFlight, records)
-				default:
-					uncommitted = append(uncommitted, records)
-				}
+				removed.add(s, &f, t)
 			}
 		}
 	}
-	found = append(found, checkStrays(s)...)
-	if len(inFlight) > 0 {
-		found.add(Note, "Records were in flight at a planned handover: "+admin.Some(inFlight)+".",
+	return slices.Concat(found, checkStrays(s), removed.notes())
+}
+
+// removals groups, by cause, the truncations without evidence that an acknowledged record is lost.
+type removals struct{ inFlight, keptAside, uncommitted []string }
+
+func (r *removals) add(s *admin.ClusterState, f *admin.Folder, t cluster.Truncation) {
+	at := time.UnixMilli(t.TimeMs)
+	where := fmt.Sprintf("broker %d, %s", f.Broker, admin.TimeText(at))
+	if t.DoubtfulPath != "" {
+		where += ", kept for a week in " + t.DoubtfulPath
+	}
+	records := fmt.Sprintf("%s of %s-%d (%s)", offsetsText(t), f.Topic, f.Partition, where)
+	// A handover says nothing of what a start has taken out, and such a folder cannot be told from a follower's.
+	mayBeOfAStart := t.DoubtfulPath != "" && t.Committed == t.From
+	switch tp := (cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}); {
+	case mayBeOfAStart:
+		r.keptAside = append(r.keptAside, records)
+	case journal.HandedOver(s.Waves, tp, cluster.BrokerID(f.Broker), at):
+		r.inFlight = append(r.inFlight, records)
+	default:
+		r.uncommitted = append(r.uncommitted, records)
+	}
+}
+
+// notes returns one note for each cause.
+func (r *removals) notes() (found Findings) {
+	if len(r.inFlight) > 0 {
+		found.add(Note, "Records were in flight at a planned handover: "+admin.Some(r.inFlight)+".",
 			"Nothing to do: none was acknowledged, so producers send them again, except with acks=0.")
 	}
-	if len(keptAside) > 0 {
-		found.add(Note, "Replicas have removed records that a new leader did not have, or that a start could not use: "+strings.Join(keptAside, ", ")+".",
+	if len(r.keptAside) > 0 {
+		found.add(Note, "Replicas have removed records that a new leader did not have, or that a start could not use: "+strings.Join(r.keptAside, ", ")+".",
 			"Whether any was acknowledged is not known. If their producers use acks=1 or 0, they may be lost. Producers with acks=all "+
 				"repeat what was not acknowledged. What a start could not use, a broker copies again if another replica has it.").Kind = RecordsLost
 	}
-	if len(uncommitted) > 0 {
+	if len(r.uncommitted) > 0 {
 		// A replica learns late what is committed, so after a loss it cannot exclude acks=all either.
-		found.add(Note, "Replicas have removed records that a new leader did not have: "+admin.Some(uncommitted)+".",
+		found.add(Note, "Replicas have removed records that a new leader did not have: "+admin.Some(r.uncommitted)+".",
 			"Whether any was acknowledged is not known. If their producers use acks=1 or 0, they may be lost. "+
 				"Producers with acks=all send them again, unless the election has lost acknowledged records or was not recorded.").Kind = RecordsLost
 	}
