@@ -15,10 +15,14 @@ import (
 // replacementTimeout limits an attempt to replace a connection. The fetcher makes one attempt at a time.
 const replacementTimeout = 2 * time.Second
 
+// staleAttempt is when TCP repeats its first packet. It doubles that pause each time.
+const staleAttempt = time.Second
+
 // nextConnection is the one attempt of a fetcher to connect.
 type nextConnection struct {
 	mu     sync.Mutex
-	busy   bool
+	abort  context.CancelFunc // nil unless an attempt is in progress
+	began  time.Time
 	wanted bool             // otherwise the attempt closes its connection
 	client peers.Connection // this or err is the result
 	err    error
@@ -43,21 +47,33 @@ func (n *nextConnection) discard() {
 	}
 }
 
+// abortIfStale ends an attempt that may be from a time when the leader was out of reach. TCP would not notice its return
+// for many seconds.
+func (n *nextConnection) abortIfStale(now time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.abort != nil && now.Sub(n.began) >= staleAttempt {
+		n.abort()
+	}
+}
+
 // dial begins an attempt, unless one is in progress. Its end wakes the fetcher. The caller calls discard later.
 func (f *fetcher) dial(ctx context.Context, timeout time.Duration) {
 	n := &f.next
 	n.mu.Lock()
-	busy := n.busy
-	n.busy, n.wanted = true, true
-	n.mu.Unlock()
-	if busy {
+	if n.wanted = true; n.abort != nil {
+		n.mu.Unlock()
 		return
 	}
+	ctx, cancel := f.Runner.WithTimeout(ctx, timeout)
+	n.abort, n.began = cancel, f.Runner.Now()
+	n.mu.Unlock()
 	f.Runner.Do(func() {
-		client, err := f.dialOnce(ctx, timeout)
+		defer cancel()
+		client, err := f.dialOnce(ctx)
 		n.mu.Lock()
 		wanted := n.wanted
-		if n.busy = false; wanted {
+		if n.abort = nil; wanted {
 			n.client, n.err = client, err
 		}
 		n.mu.Unlock()
@@ -69,13 +85,11 @@ func (f *fetcher) dial(ctx context.Context, timeout time.Duration) {
 	})
 }
 
-func (f *fetcher) dialOnce(ctx context.Context, timeout time.Duration) (peers.Connection, error) {
+func (f *fetcher) dialOnce(ctx context.Context) (peers.Connection, error) {
 	endpoint, err := f.leaderEndpoint()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := f.Runner.WithTimeout(ctx, timeout)
-	defer cancel()
 	options := f.Options(f.key.number)
 	options.Broker = new(int32(f.key.leader))
 	return f.Network.Dial(ctx, endpoint, options)

@@ -53,6 +53,7 @@ func (s *Set) followLocked(order Order) {
 	}
 	*order.Handle = Handle{f, order.TP}
 	f.add(order, order.Sink.Position())
+	f.next.abortIfStale(f.Runner.Now()) // an order shows that its leader runs
 }
 
 // SetPerLeader changes Config.PerLeader for new orders. Reassign applies it to the others.
