@@ -31,11 +31,11 @@ func (v *survey) scan(i int, depth layout.Depth, flushed cluster.Offset) (layout
 			return layout.Scan{}, err
 		}
 		if prefix.size > 0 {
-			found, err := readBatches(reader, prefix.size, s.base, math.MaxInt64)
+			found, err := v.readJoined(i, reader, prefix.size)
 			if err != nil {
 				return layout.Scan{}, err
 			}
-			if found.isInOrder() {
+			if found.isInOrder() && len(found.damaged) == 0 {
 				if v.trusted == nil {
 					v.trusted = map[cluster.Offset]trustedPrefix{}
 				}
@@ -44,11 +44,24 @@ func (v *survey) scan(i int, depth layout.Depth, flushed cluster.Offset) (layout
 			}
 		}
 	}
-	found, err := readBatches(reader, 0, s.base, math.MaxInt64)
+	found, err := v.readJoined(i, reader, 0)
 	if err != nil {
 		return layout.Scan{}, err
 	}
 	return v.summarize(i, reader, found, 0)
+}
+
+// readJoined reads the i-th segment from a position on, with little memory unless its batches are out of order.
+func (v *survey) readJoined(i int, reader *batchReader, from int64) (*segmentScan, error) {
+	base, nextBase := v.segments[i].base, cluster.Offset(math.MaxInt64)
+	if i+1 < len(v.segments) {
+		nextBase = v.segments[i+1].base
+	}
+	found, err := readBatches(reader, from, base, math.MaxInt64, nextBase)
+	if err != nil || len(found.batches) == 0 || (found.batches[0].base >= base && found.isInOrder()) {
+		return found, err
+	}
+	return readBatches(reader, from, base, math.MaxInt64, joinNone) // misplaced batches are excluded one by one
 }
 
 // scanHeaders reads the headers after the last index entry. It also prepares the offset index for appends.
@@ -113,14 +126,14 @@ func findTrustedPrefix(s *segment, reader *batchReader, flushed cluster.Offset) 
 	return trustedPrefix{size: entry.position, entries: count, offset: entry.offset}, nil
 }
 
-// isInOrder reports whether there is no damage, and neither an offset nor a leader epoch decreases.
+// isInOrder reports whether neither an offset nor a leader epoch decreases.
 func (v *segmentScan) isInOrder() bool {
 	for i := 1; i < len(v.batches); i++ {
 		if v.batches[i].base <= v.batches[i-1].last || v.batches[i].epoch < v.batches[i-1].epoch {
 			return false
 		}
 	}
-	return len(v.damaged) == 0
+	return true
 }
 
 // summarize turns the batches of the i-th segment, from a position on, into runs.

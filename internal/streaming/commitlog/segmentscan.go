@@ -42,7 +42,7 @@ func (c *checker) scanSegmentWith(s *segment, limit int64, end cluster.Offset, e
 		return nil, err
 	}
 	defer release()
-	found, err := readBatches(reader, 0, s.base, end)
+	found, err := readBatches(reader, 0, s.base, end, joinNone)
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +56,9 @@ func (c *checker) scanSegmentWith(s *segment, limit int64, end cluster.Offset, e
 }
 
 // readBatches finds the batches with a right checksum from a position on. After damage, it continues with one whose offsets are
-// after the last good batch or, before the first, at least expected, and below end.
-func readBatches(reader *batchReader, from int64, expected, end cluster.Offset) (*segmentScan, error) {
+// after the last good batch or, before the first, at least expected, and below end. Batches below the offset joinBelow can
+// share an entry: see joinInner.
+func readBatches(reader *batchReader, from int64, expected, end, joinBelow cluster.Offset) (*segmentScan, error) {
 	limit := reader.limit
 	out := &segmentScan{limit: limit}
 	for position := from; position < limit; {
@@ -94,10 +95,35 @@ func readBatches(reader *batchReader, from int64, expected, end cluster.Offset) 
 			}
 		}
 		out.batches = append(out.batches, b)
+		if b.last < joinBelow {
+			out.joinInner()
+		}
 		expected = b.last + 1
 		position += size
 	}
 	return out, nil
+}
+
+// joinNone is below all offsets.
+const joinNone cluster.Offset = math.MinInt64
+
+// joinInner makes one entry of two, if they are in the middle of the last ones, and those follow each other in one leader epoch
+// without a gap. A segment can have ten million batches, but a judgement needs only those near an irregularity.
+func (v *segmentScan) joinInner() {
+	const margin = 3
+	inner := len(v.batches) - margin - 2
+	if inner < margin {
+		return
+	}
+	for i := inner - margin + 1; i < len(v.batches); i++ {
+		before, b := &v.batches[i-1], &v.batches[i]
+		if b.position != before.position+before.size || b.base != before.last+1 || b.epoch != before.epoch {
+			return
+		}
+	}
+	joined, next := &v.batches[inner], v.batches[inner+1]
+	joined.size, joined.last, joined.timestamp = joined.size+next.size, next.last, max(joined.timestamp, next.timestamp)
+	v.batches = slices.Delete(v.batches, inner+1, inner+2)
 }
 
 // damageLeadsTo reports whether damage, from a position and an offset on, confirms the base offset of the batch after it. Only the
