@@ -17,7 +17,7 @@ type DiskSpace struct {
 	SecondsLeft *int64 `json:"seconds_left,omitempty"`
 	// ClockAheadSeconds is not 0 while the broker's clock is far from the cluster's. It deletes what is old by both.
 	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
-	// ClockUnconfirmed: it waits for another broker's clock, and retention by age is late meanwhile.
+	// ClockUnconfirmed is set until the broker has compared its clock with another broker's. That delays retention by age.
 	ClockUnconfirmed bool `json:"clock_unconfirmed,omitempty"`
 	// EnsembleAheadSeconds is not 0 while the broker takes the clock of the ensemble's leader for wrong.
 	EnsembleAheadSeconds int64 `json:"ensemble_ahead_seconds,omitempty"`
