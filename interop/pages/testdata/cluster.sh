@@ -58,7 +58,9 @@ start_all() {
   on 1 2 3 <<<'systemctl start understudy-coordinator understudy-broker'
   in_sync
 }
-in_sync() { eventually lists_none --unavailable-partitions && eventually lists_none --under-replicated-partitions; }
+in_sync() {
+  eventually lists_none --unavailable-partitions && eventually lists_none --under-replicated-partitions && eventually stands_in_for_none
+}
 lists_none() {
   local listed
   listed=$(kafka-topics --bootstrap-server host1:9092 --describe "$1") && echo -n "$listed" && [ -z "$listed" ]
@@ -82,6 +84,7 @@ write_orders() {
 check_orders() { has orders $(seq $orders) && check_ledger; }
 
 # These have work only on the cluster of everything.sh.
+stands_in_for_none() { :; }
 set_up_ledger() { :; }
 write_ledger() { :; }
 check_ledger() { :; }

@@ -70,6 +70,9 @@ for name in understudy kafka-{topics,acls,configs,producer-perf-test}; do instal
 export PATH=/run/secured:$PATH
 writer=/run/secured/understudy
 
+# A broker that stops leaves the service addresses of others on its machine until they expire. Until then, they refuse its clients.
+stands_in_for_none() { ! ip -o address | grep ' 10\.0\.0\.10[23]/'; }
+
 # The ledger is a tiered topic, to which a user with ACLs and a quota writes in transactions.
 entries=0
 create_ledger() {
