@@ -24,15 +24,16 @@ func (c *Controller) startDrain(drain *Drain, request *item) {
 		next.reply, next.refuse, request.reply = request.reply, request.refuse, nil
 	}
 	session := c.context()
+	drain.handled = make(chan struct{})
 	c.runner.Do(func() {
-		ctx, cancel := c.runner.WithTimeout(session, drain.limit)
-		defer cancel()
-		// Leaders that are ahead can take seconds. Until they are ready, the other partitions take records.
-		ahead := func(leader *drainedLeader) []*partition { return leader.ahead }
-		c.drain(ctx, drain, next.epoch, ahead)
-		c.drain(ctx, drain, next.epoch, func(leader *drainedLeader) []*partition { return leader.all })
+		c.drainAll(session, drain, next.epoch)
+		if drain.leased {
+			c.awaitEnsemble(session, drain, next.epoch)
+		}
 		if !c.inbox.push(next) {
 			next.answer(next.refuse)
+		} else if drain.leased {
+			c.renewLeases(session, drain, next.epoch)
 		}
 		for _, leader := range drain.leaders {
 			if leader.client != nil {
@@ -40,6 +41,39 @@ func (c *Controller) startDrain(drain *Drain, request *item) {
 			}
 		}
 	})
+}
+
+func (c *Controller) drainAll(ctx context.Context, drain *Drain, term cluster.ControllerEpoch) {
+	ctx, cancel := c.runner.WithTimeout(ctx, drain.limit)
+	defer cancel()
+	// Leaders that are ahead can take seconds. Until they are ready, the other partitions take records.
+	c.drain(ctx, drain, term, func(leader *drainedLeader) []*partition { return leader.ahead })
+	c.drain(ctx, drain, term, func(leader *drainedLeader) []*partition { return leader.all })
+}
+
+// awaitEnsemble lets the leases end while the ensemble does not answer, and drains again afterwards.
+func (c *Controller) awaitEnsemble(ctx context.Context, drain *Drain, term cluster.ControllerEpoch) {
+	began := c.runner.Now()
+	_ = c.config.Registry.Sync(ctx) // it fails only with the session, which ends the term
+	if drain.outage = c.runner.Now().Sub(began); drain.outage > drainRenewal {
+		c.drainAll(ctx, drain, term)
+	}
+}
+
+// renewLeases keeps the leaders drained until the core has handled the drain. The core reads their confirmations meanwhile.
+func (c *Controller) renewLeases(ctx context.Context, drain *Drain, term cluster.ControllerEpoch) {
+	for c.runner.Wait(ctx, c.runner.Now().Add(drainRenewal), drain.handled) && c.Active() && c.Epoch() == term {
+		select {
+		case <-drain.handled:
+			return
+		default:
+		}
+		c.runner.Each(len(drain.leaders), len(drain.leaders), func(i int) {
+			if leader := drain.leaders[i]; !leader.fails {
+				_, _, leader.fails = c.askToDrain(ctx, leader, drain.id, askLogs(leader.all, cluster.DrainTimestamp))
+			}
+		})
+	}
 }
 
 // drain asks all leaders again until none lags, which also renews their leases.
@@ -50,7 +84,7 @@ func (c *Controller) drain(ctx context.Context, drain *Drain, term cluster.Contr
 			leader := drain.leaders[i]
 			leader.lags = false
 			if !leader.fails && len(of(leader)) > 0 {
-				leader.lags, leader.fails = c.askToDrain(ctx, leader, drain.id, askLogs(of(leader), cluster.DrainTimestamp))
+				leader.confirmed, leader.lags, leader.fails = c.askToDrain(ctx, leader, drain.id, askLogs(of(leader), cluster.DrainTimestamp))
 			}
 		})
 		if !slices.ContainsFunc(drain.leaders, func(leader *drainedLeader) bool { return leader.lags }) {
@@ -70,7 +104,9 @@ func (c *Controller) callOff(ctx context.Context, off CallOff) {
 }
 
 // askToDrain has a connection of its own, so that it delays no LeaderAndIsr.
-func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, id cluster.DrainID, request *kmsg.ListOffsetsRequest) (lags, fails bool) {
+func (c *Controller) askToDrain(
+	ctx context.Context, leader *drainedLeader, id cluster.DrainID, request *kmsg.ListOffsetsRequest,
+) (_ confirmation, lags, fails bool) {
 	id.AddTo(&request.UnknownTags)
 	ctx, cancel := c.runner.WithTimeout(ctx, drainAnswerMax)
 	defer cancel()
@@ -78,20 +114,19 @@ func (c *Controller) askToDrain(ctx context.Context, leader *drainedLeader, id c
 		endpoint, _ := leader.broker.Endpoint(c.config.Listener)
 		client, err := c.config.Peers.Dial(ctx, endpoint, wire.ClientOptions{Broker: new(int32(leader.broker.ID))})
 		if err != nil {
-			return false, true
+			return leader.confirmed, false, true
 		}
 		leader.client = client
 	}
 	asked := c.runner.Now()
 	response, err := leader.client.Do(ctx, request)
 	if err != nil {
-		return false, true
+		return leader.confirmed, false, true
 	}
-	leader.confirmed = confirmationOf(response.(*kmsg.ListOffsetsResponse), asked)
 	for _, topic := range response.(*kmsg.ListOffsetsResponse).Topics {
 		for i := range topic.Partitions {
 			lags = lags || topic.Partitions[i].ErrorCode == kerr.OffsetNotAvailable.Code
 		}
 	}
-	return lags, false
+	return confirmationOf(response.(*kmsg.ListOffsetsResponse), asked), lags, false
 }

@@ -16,6 +16,7 @@ const (
 	forced                  // an operator's unclean election: any running replica may replace a leader that is not live
 	preferred               // the first assigned replica leads, if it is no worse than the leader
 	moved                   // a reassignment ends: only its target remains
+	withdrawn               // the reassignment that has added the leader is cancelled or replaced; only for drains
 )
 
 // place returns the state that a partition should have, and whether that has to be written. Apart from it, only a leader

@@ -13,6 +13,9 @@ import (
 // idempotence. So before a planned one, the leader drains (cluster.DrainTimestamp). The controller handles other events in
 // that time. A leader that does not answer is replaced as in Kafka. If an election is no longer possible after its drain, the
 // controller calls the drain off, so that producers do not wait for the end of the lease.
+//
+// An election that has been sent can take effect at any later time, so the controller renews the leases until it has the
+// ensemble's answer. It sends none while the ensemble is down: producers would wait for the whole outage.
 
 const (
 	// drainMax is a guard: a follower that does not catch up leaves the ISR sooner.
@@ -21,6 +24,8 @@ const (
 	defaultStopDrainMax = 20 * time.Second
 	// drainAnswerMax must not let the lease of another leader end.
 	drainAnswerMax = cluster.DrainLease * 2 / 3
+	// drainRenewal fits twice into the rest of a lease.
+	drainRenewal = cluster.DrainLease / 10
 )
 
 // Drain asks the shell to drain leaders, and then to pass it to the core as an event.
@@ -31,6 +36,11 @@ type Drain struct {
 	limit   time.Duration
 	replies bool // the reply to the request of the Step comes with that event
 	then    func()
+	leased  bool // the leaders keep running, so their drains end by themselves
+
+	// Set by the shell.
+	outage  time.Duration // how long it has waited for the ensemble, which does not count for the limit
+	handled chan struct{} // is closed after the event's step, with all its writes
 }
 
 func (*Drain) event() {}
@@ -51,13 +61,13 @@ type drainedLeader struct {
 }
 
 // mustDrain reports whether a partition has a leader that can drain, and that an election would replace. With usual, the
-// leader is about to stop.
+// leader is about to stop; with withdrawn, to lose its replica.
 func (m *model) mustDrain(p *partition, why intent) bool {
 	leader := p.state.Leader
 	if !p.known || !m.online(p.tp)(leader) || !m.brokers[leader].Ours {
 		return false
 	}
-	if why == usual {
+	if why == usual || why == withdrawn {
 		return slices.ContainsFunc(without(p.state.ISR, leader), m.electable(p))
 	}
 	next, write := m.place(p, why)
@@ -93,7 +103,9 @@ func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) 
 		return s.mustDrain(p, why) && (!listed || leader != p.state.Leader)
 	}
 	deadline, elect := s.now.Add(drain.limit), drain.then
+	drain.leased = why != usual // a leader that stops takes no records again
 	drain.then = func() {
+		deadline := deadline.Add(drain.outage)
 		if s.now.Before(deadline) && slices.ContainsFunc(parts(), missed) {
 			earlier := slices.Concat(drain.earlier, drain.leaders)
 			s.afterDrain(parts, why, &Drain{id: drain.id, earlier: earlier, limit: deadline.Sub(s.now), replies: drain.replies, then: elect})
@@ -102,7 +114,7 @@ func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) 
 		if !s.now.Before(deadline) {
 			s.log(slog.LevelWarn, "followers have not caught up in time: the handover can lose records with acks=1", "partitions", len(drained))
 		}
-		if why != usual { // a leader that stops takes no records again
+		if drain.leased {
 			s.callOff(drain, filterPartitions(parts(), func(p *partition) bool { return s.mustDrain(p, why) }))
 		}
 		elect()

@@ -8,6 +8,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/registry"
 )
 
 // sayAhead has the leader name the followers that lag.
@@ -78,6 +79,35 @@ func TestAPartitionThatComesDuringADrainIsDrained(t *testing.T) {
 		t.Errorf("got the replies %+v", replies)
 	}
 	w.wantLeader("after the second", 3)
+}
+
+func TestAMoveThatDropsAnAddedLeaderDrainsIt(t *testing.T) {
+	for name, change := range map[string]func(*world){
+		"cancelled": func(w *world) { w.move() },
+		"replaced":  func(w *world) { w.move(1, 2, 5) },
+		"replaced by an old tool": func(w *world) {
+			w.create(registry.PathReassignPartitions, registry.EncodeReassignments(map[cluster.TopicPartition][]cluster.BrokerID{{Topic: "t"}: ids(1, 2, 5)}))
+			w.step(reassignAsked{})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newFailingWorld(t, nil)
+			w.returned(4)
+			w.returned(5)
+			w.step(brokersChanged{})
+			w.move(4, 5)
+			state := w.state("t", 0)
+			w.step(alterRequest(w, 1, state.LeaderEpoch, state.PartitionEpoch, 1, 2, 3, 4))
+			w.step(electLeaders{kmsg.NewPtrElectLeadersRequest()})
+			w.wantLeader("during the move", 4)
+			w.drains = nil
+			change(w)
+			w.wantLeader("afterwards", 1)
+			if len(w.drains) != 1 || w.drains[0].leaders[0].broker.ID != 4 || len(w.callOffs) > 0 {
+				t.Errorf("got the drains %+v, and the call-offs %+v", w.drains, w.callOffs)
+			}
+		})
+	}
 }
 
 func TestADrainWithoutAnElectionIsCalledOff(t *testing.T) {

@@ -69,6 +69,48 @@ type move struct {
 	refuse func(error) // reports a refusal to the client; may be nil
 }
 
+// dropsLeader reports whether a move cancels or replaces the one that has added the partition's leader.
+func (m move) dropsLeader() bool {
+	return m.p.known && m.p.state.Leader >= 0 && !slices.Contains(m.p.reassigned(m.target).Replicas, m.p.state.Leader)
+}
+
+// drainAndStart is start for moves that can drop a leader. It may call done in a later step. replies says that done answers
+// a request.
+func (r *reassignments) drainAndStart(moves []move, replies bool, done func()) {
+	dropping := func() (parts []*partition) {
+		for _, m := range moves {
+			if m.dropsLeader() && r.recheck(m) == nil {
+				parts = append(parts, m.p)
+			}
+		}
+		return parts
+	}
+	r.afterDrain(dropping, withdrawn, &Drain{limit: drainMax, replies: replies, then: func() {
+		r.start(slices.DeleteFunc(moves, func(m move) bool {
+			err := r.recheck(m)
+			if err != nil {
+				r.refuse(m, err)
+			}
+			return err != nil
+		}), done)
+	}})
+}
+
+// recheck returns why a move is no longer possible after a drain.
+func (r *reassignments) recheck(m move) error {
+	if len(r.existing([]*partition{m.p})) == 0 {
+		return refusal.New(kerr.UnknownTopicOrPartition, "%v does not exist.", m.p.tp)
+	}
+	return checkTarget(m.p, m.target)
+}
+
+func (r *reassignments) refuse(m move, err error) {
+	delete(r.zkMoves, m.p.tp)
+	if m.refuse != nil {
+		m.refuse(err)
+	}
+}
+
 // start begins reassignments. It writes the topics' znodes, tells the replicas, and deletes the
 // replicas that an overridden reassignment was adding. A reassignment whose target is in sync
 // already completes immediately.
@@ -132,10 +174,7 @@ func (r *reassignments) undoTooLarge(moves []move, failed map[*topic]error) []mo
 			return false
 		}
 		m.p.assignment = m.before
-		delete(r.zkMoves, m.p.tp)
-		if m.refuse != nil {
-			m.refuse(refusal.New(kerr.PolicyViolation, "The reassignment of topic '%s' is %s. Move fewer of its partitions at once.", m.p.tp.Topic, err))
-		}
+		r.refuse(m, refusal.New(kerr.PolicyViolation, "The reassignment of topic '%s' is %s. Move fewer of its partitions at once.", m.p.tp.Topic, err))
 		return true
 	})
 }
@@ -379,7 +418,14 @@ func (r *reassignments) read(then func()) {
 			r.zkMoves[p.tp] = target
 			moves = append(moves, move{p: p, target: target})
 		})
-		r.executeIgnoring(r.zkMoveWrites(), func() { r.start(moves, then) })
+		r.executeIgnoring(r.zkMoveWrites(), func() {
+			if !slices.ContainsFunc(moves, func(m move) bool { return m.dropsLeader() && r.mustDrain(m.p, withdrawn) }) {
+				r.start(moves, then)
+				return
+			}
+			r.drainAndStart(moves, false, func() { r.executeIgnoring(r.zkMoveWrites(), nothing) })
+			then() // a new controller's work must not wait for a drain
+		})
 	})
 }
 
@@ -432,7 +478,7 @@ func (r *reassignments) onAlter(request *kmsg.AlterPartitionAssignmentsRequest) 
 	if len(r.zkMoves) < planned {
 		writes = r.zkMoveWrites()
 	}
-	r.executeIgnoring(writes, func() { r.start(moves, func() { r.reply(response) }) })
+	r.executeIgnoring(writes, func() { r.drainAndStart(moves, true, func() { r.reply(response) }) })
 }
 
 // parseMove checks a requested reassignment. A nil list of replicas cancels the one in progress.

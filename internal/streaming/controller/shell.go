@@ -259,6 +259,9 @@ func (c *Controller) process(next item) {
 		c.rejoin()
 	case *answersAwaited:
 		c.awaitChannels(event)
+	case *Drain:
+		c.step(next)
+		close(event.handled)
 	case rebalanceTicked:
 		if c.core != nil && c.missesABroker() { // it would not learn of the new leaders
 			c.remind(event, rebalanceAfter)

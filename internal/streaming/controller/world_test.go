@@ -32,6 +32,7 @@ type world struct {
 	ids        uint64
 	known      cluster.TopicID // of every topic, according to the brokers; zero: none
 	sends      []Send
+	drains     []*Drain
 	callOffs   []CallOff
 	logs       []string
 	resign     error
@@ -103,6 +104,7 @@ func (w *world) stepCore(core *Core, fence registry.Fence, event Event) []kmsg.R
 			w.logs = append(w.logs, fmt.Sprint(line.Message, " ", line.Args))
 		}
 		w.sends = append(w.sends, effects.Sends...)
+		w.drains = append(w.drains, effects.Drains...)
 		w.callOffs = append(w.callOffs, effects.CallOffs...)
 		w.work += len(effects.Ops)
 		for i := range effects.Sends {
