@@ -15,7 +15,7 @@ import (
 // A write can also arrive long after its sender has given up, and must not undo a change that was acknowledged in
 // between. The znode's version does not always show such a change: a missing znode has none, and one that is created
 // again begins at 0. So the version of an ancestor, the generation, rises whenever the znode is left missing, and every
-// change depends on it.
+// change depends on it, up to generationTries times.
 type change struct {
 	path       string
 	generation string
@@ -27,6 +27,10 @@ type change struct {
 	// notification is a sequential znode that tells the brokers of the change; none if it has no path.
 	notification zkclient.Op
 }
+
+// generationTries keeps a series of deletions through another broker from starving a change. Its later attempts depend
+// only on their own znode, as all do in Kafka.
+const generationTries = 4
 
 // content is what a change makes of a znode.
 type content struct {
@@ -44,7 +48,7 @@ func (c *content) isIn(read *OpResult) bool {
 // apply makes attempts until one succeeds. After an error of the connection or of ctx, the change may still take effect.
 func (r *Registry) apply(ctx context.Context, c *change) error {
 	var unanswered *content // of an attempt that may have succeeded
-	for inTurn := false; ; {
+	for inTurn, overtaken := false, 0; ; {
 		results := r.doAll(ctx, []zkclient.Op{zkclient.Exists(c.generation, false), zkclient.GetData(c.path, false)})
 		if err := results[0].Err; err != nil {
 			return fmt.Errorf("read %s: %w", c.generation, err)
@@ -53,7 +57,11 @@ func (r *Registry) apply(ctx context.Context, c *change) error {
 		if read.Err != nil && !errors.Is(read.Err, ErrNoNode) {
 			return fmt.Errorf("read %s: %w", c.path, read.Err)
 		}
-		ops, err := c.guards(results[0].Stat.Version)
+		generation := results[0].Stat.Version
+		if overtaken >= generationTries {
+			generation = AnyVersion
+		}
+		ops, err := c.guards(generation)
 		if err != nil {
 			return err
 		}
@@ -66,6 +74,9 @@ func (r *Registry) apply(ctx context.Context, c *change) error {
 		own := len(ops)
 		ops = append(ops, c.writes(&read, &next, results[1].Stat.NumChildren > 0)...)
 		result := r.doOnce(ctx, zkclient.Multi(ops...))
+		if failedAt(&result) == 0 {
+			overtaken++
+		}
 		switch {
 		case result.Err == nil:
 			return nil

@@ -254,6 +254,25 @@ func TestManyConcurrentChanges(t *testing.T) {
 	}
 }
 
+func TestDeletionsThroughAFasterBrokerStarveNoChange(t *testing.T) {
+	c := newChangesTest(t)
+	for name, changes := range map[string][2]action{
+		"a right": {setRights("a"), func(r *Registry) error { return r.VoidPendingACLs(t.Context()) }},
+		"a quota": {setConfig(Clients, "c", "rate"), setConfig(Clients, "other")},
+	} {
+		attempts := 0
+		must.NoError(t, changes[0](c.through(func(op zkclient.Op) zkclient.Result {
+			if op.Code == jute.OpMulti {
+				if attempts++; attempts > generationTries+1 {
+					t.Fatalf("%s needs more than %d attempts", name, attempts-1)
+				}
+				must.NoError(t, changes[1](c.Registry))
+			}
+			return c.client.Do(t.Context(), op)
+		})))
+	}
+}
+
 func TestRequestsShareASyncThatBeganAfterThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
