@@ -30,6 +30,8 @@ const (
 	// A transfer is slow if a part takes longer than partTime.
 	partBytes = 1 << 20
 	partTime  = 5 * time.Second
+	// incomingPartBytes is smaller, because a producer on a narrow link would only send the same request again.
+	incomingPartBytes = 64 << 10
 )
 
 var errSlow = errors.New("slow while memory is short")
@@ -122,7 +124,7 @@ type incoming struct {
 
 func (i *incoming) Read(p []byte) (int, error) {
 	n, err := i.Conn.Read(p)
-	if i.part += n; i.part >= partBytes {
+	if i.part += n; i.part >= incomingPartBytes {
 		i.part = 0
 		if i.until.Load() != 0 {
 			i.expect(0, time.Now())

@@ -109,6 +109,28 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 	}
 }
 
+func TestClientsOnNarrowLinksAreAnsweredWhileMemoryIsShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var handled atomic.Int64
+		_, listener := pipeServer(t, ServerOptions{MaxMemoryBytes: 2 << 20}, answering(1, &handled))
+		clients := []net.Conn{listener.dial(), listener.dial(), listener.dial()}
+		for _, client := range clients {
+			defer client.Close()
+			go func() {
+				for part := range slices.Chunk(encodedRequest(produceRequest(2<<20)), 50_000) {
+					time.Sleep(time.Second)
+					_, _ = client.Write(part) // readAnswer notices a failure
+				}
+			}()
+		}
+		var reading sync.WaitGroup
+		for _, client := range clients {
+			reading.Go(func() { readAnswer(t, client) })
+		}
+		reading.Wait()
+	})
+}
+
 // Clients that stop within a frame, or do not read, fill the server's memory. Another client's
 // large request waits only until they are closed, and that of another broker not at all.
 func TestSlowClientsMakeRoom(t *testing.T) {
