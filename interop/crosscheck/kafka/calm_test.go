@@ -29,10 +29,11 @@ func (s *side) assignment(topic string) assignment {
 
 // state is a partition's node.
 type state struct {
-	Leader          int32   `json:"leader"`
-	LeaderEpoch     int32   `json:"leader_epoch"`
-	ISR             []int32 `json:"isr"`
-	ControllerEpoch int32   `json:"controller_epoch"`
+	Leader          int32          `json:"leader"`
+	LeaderEpoch     int32          `json:"leader_epoch"`
+	ISR             []int32        `json:"isr"`
+	ControllerEpoch int32          `json:"controller_epoch"`
+	Eligible        map[string]any `json:"eligible"` // only understudy's
 }
 
 // states are those of a topic's partitions; one that cannot be read is missing.

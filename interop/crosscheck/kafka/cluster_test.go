@@ -301,11 +301,26 @@ func (r *run) look(when string) {
 	}
 	for _, topic := range r.gen.topics {
 		reference, candidate := r.pair.reference.states(topic.name), r.pair.candidate.states(topic.name)
+		r.acceptRenewedLists(reference, candidate)
 		evened(reference, r.loose[topic.name])
 		evened(candidate, r.loose[topic.name])
 		if fmt.Sprint(reference) != fmt.Sprint(candidate) {
 			r.t.Errorf("seed %d, step %d (%s): the states of %s differ:\n  Apache:     %v\n  understudy: %v", r.seed, r.step, when, topic.name, reference, candidate)
 		}
+	}
+}
+
+// acceptRenewedLists removes our lists of eligible replicas. Each new controller writes a state with such a list again, so
+// that state can have the present controller epoch where Apache's has kept an earlier one.
+func (r *run) acceptRenewedLists(reference, candidate map[int32]state) {
+	present, _, err := r.pair.reference.zk.Get("/controller_epoch")
+	r.must(err)
+	for number, ours := range candidate {
+		if ours.Eligible != nil && fmt.Sprint(ours.ControllerEpoch) == string(present) {
+			ours.ControllerEpoch = reference[number].ControllerEpoch
+		}
+		ours.Eligible = nil
+		candidate[number] = ours
 	}
 }
 
