@@ -187,6 +187,11 @@ func (c sourceConnection) describeConfigs(request *kmsg.DescribeConfigsRequest) 
 				{Name: "delete.retention.ms", Value: new(strconv.FormatInt(config.Compaction.DeleteRetentionMs, 10))},
 			}
 		}
+		if value := c.s.source.changes.stored(subject{aSetting, asked.ResourceName}); value != 0 {
+			answer.Configs = append(answer.Configs, kmsg.DescribeConfigsResponseResourceConfig{
+				Name: settingKey, Value: new(strconv.FormatInt(value, 10)), Source: kmsg.ConfigSourceDynamicTopicConfig,
+			})
+		}
 		if c.s.Now() < c.s.undescribedUntil && asked.ResourceType == kmsg.ConfigResourceTypeTopic {
 			answer.ErrorCode = kerr.TopicAuthorizationFailed.Code
 		}
