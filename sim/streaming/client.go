@@ -34,6 +34,7 @@ type client struct {
 	waiting bool     // between a failure and the next attempt
 	stuck   bool     // an idempotent producer's unrecoverable error
 	acked   int
+	probing bool // it reads the leader from the ensemble: a request for metadata could wait for a silent broker
 
 	// A reader's.
 	fetching *fetching
@@ -142,6 +143,12 @@ func (c *client) begin() {
 
 // refresh asks some broker who leads; then is called when that is known better or not.
 func (c *client) refresh(then func()) {
+	if c.probing {
+		state := c.w.check.live[c.tp].state()
+		c.leader, c.epoch = state.Leader, state.LeaderEpoch
+		then()
+		return
+	}
 	c.links.askMetadata([]string{c.tp.Topic}, func(response *kmsg.MetadataResponse, err error) {
 		if err == nil {
 			for _, part := range response.Topics[0].Partitions {

@@ -238,6 +238,7 @@ func (s *site) stalledAfter(d time.Duration) func(*partitionTruth) bool {
 	for _, p := range s.check.parts {
 		if p.tp.Topic == topic {
 			c := probe(p)
+			c.probing = true
 			before[p], c.leader, c.epoch = c.acked, p.state().Leader, p.state().LeaderEpoch
 			if len(c.window) == 0 {
 				clear(c.links.to)
@@ -246,6 +247,9 @@ func (s *site) stalledAfter(d time.Duration) func(*partitionTruth) bool {
 		}
 	}
 	s.Advance(s.Now()+attempt, nil)
+	for _, c := range s.clients {
+		c.probing = false
+	}
 	return func(p *partitionTruth) bool { return probe(p).acked == before[p] }
 }
 
