@@ -26,9 +26,10 @@ func (c *Controller) startDrain(drain *Drain, request *item) {
 	session := c.context()
 	drain.handled = make(chan struct{})
 	c.runner.Do(func() {
+		c.awaitEnsemble(session, drain)
 		c.drainAll(session, drain, next.epoch)
-		if drain.leased {
-			c.awaitEnsemble(session, drain, next.epoch)
+		if c.awaitEnsemble(session, drain) > drainRenewal { // the leases may have ended
+			c.drainAll(session, drain, next.epoch)
 		}
 		if !c.inbox.push(next) {
 			next.answer(next.refuse)
@@ -51,13 +52,16 @@ func (c *Controller) drainAll(ctx context.Context, drain *Drain, term cluster.Co
 	c.drain(ctx, drain, term, func(leader *drainedLeader) []*partition { return leader.all })
 }
 
-// awaitEnsemble lets the leases end while the ensemble does not answer, and drains again afterwards.
-func (c *Controller) awaitEnsemble(ctx context.Context, drain *Drain, term cluster.ControllerEpoch) {
+// awaitEnsemble lets producers continue while no election can be written. A leader that stops cannot wait for that.
+func (c *Controller) awaitEnsemble(ctx context.Context, drain *Drain) (waited time.Duration) {
+	if !drain.leased {
+		return 0
+	}
 	began := c.runner.Now()
 	_ = c.config.Registry.Sync(ctx) // it fails only with the session, which ends the term
-	if drain.outage = c.runner.Now().Sub(began); drain.outage > drainRenewal {
-		c.drainAll(ctx, drain, term)
-	}
+	waited = c.runner.Now().Sub(began)
+	drain.outage += waited
+	return waited
 }
 
 // renewLeases keeps the leaders drained until the core has handled the drain. The core reads their confirmations meanwhile.

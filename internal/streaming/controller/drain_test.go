@@ -32,7 +32,7 @@ func (l *leasedLeader) drains() bool {
 	return time.Since(time.Unix(0, l.askedAt.Load())) < cluster.DrainLease
 }
 
-// pausedEnsemble answers when back is closed.
+// pausedEnsemble answers once for each value in back, and always when it is closed.
 type pausedEnsemble struct {
 	registry.Store
 	back chan struct{}
@@ -49,6 +49,10 @@ func TestALeaderDrainsExactlyWhileItsElectionCanTakeEffect(t *testing.T) {
 		c := newController(Config{Registry: registry.New(ensemble, nil)})
 		c.active.Store(true)
 		c.startDrain(&Drain{limit: drainMax, leased: true, leaders: []*drainedLeader{{client: leader, all: []*partition{{}}}}}, &item{})
+		if synctest.Wait(); leader.drains() {
+			t.Error("a drain has begun without the ensemble")
+		}
+		ensemble.back <- struct{}{}
 		time.Sleep(2 * drainMax)
 		if _, elects := c.inbox.pop(); elects || leader.drains() {
 			t.Errorf("without the ensemble: it elects: %v; the leader drains: %v", elects, leader.drains())
