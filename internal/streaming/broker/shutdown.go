@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
 )
@@ -31,10 +33,25 @@ var errReplaced = errors.New("other brokers have taken over")
 
 // handOver is the part of a stop in which the broker still serves.
 func (b *Broker) handOver(ctx context.Context) {
-	ctx, cancel := b.whileEnsembleAnswers(ctx)
-	defer cancel()
-	b.controlledShutdown(ctx)
-	b.linger(ctx)
+	draining, endDrain := b.runner.WithTimeout(ctx, cmp.Or(b.config.stopDrainMax, controller.DefaultStopDrainMax))
+	defer endDrain()
+	asking, cancel := b.whileEnsembleAnswers(ctx)
+	b.controlledShutdown(asking)
+	b.linger(asking)
+	cancel()
+	b.drainRest(draining)
+}
+
+// drainRest is for the partitions that no controller has moved, as when the ensemble is down. One of their followers will
+// lead later, so those that still fetch get the time to catch up.
+func (b *Broker) drainRest(ctx context.Context) {
+	b.replicas.SetEnding(true)
+	for retry := (background.Retry{First: time.Millisecond, Last: 50 * time.Millisecond}); b.replicas.CatchingUp(lastAnswersMax); {
+		if !background.Sleep(ctx, b.runner, retry.Next()) {
+			b.logger.Warn("followers have not caught up in time: the handover can lose records with acks=1")
+			return
+		}
+	}
 }
 
 // lastAnswersMax bounds the wait for followers that may have stopped, too.

@@ -58,7 +58,7 @@ func NewCore(config CoreConfig) *Core {
 		settings.ReplicaWait = defaultReplicaWait
 	}
 	if settings.StopDrainMax <= 0 {
-		settings.StopDrainMax = defaultStopDrainMax
+		settings.StopDrainMax = DefaultStopDrainMax
 	}
 	if settings.MinISR == nil {
 		settings.MinISR = func() int { return 1 }

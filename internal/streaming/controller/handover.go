@@ -20,8 +20,8 @@ import (
 const (
 	// drainMax is a guard: a follower that does not catch up leaves the ISR sooner.
 	drainMax = time.Minute
-	// defaultStopDrainMax leaves a process time for the rest of its stop.
-	defaultStopDrainMax = 20 * time.Second
+	// DefaultStopDrainMax leaves a process time for the rest of its stop.
+	DefaultStopDrainMax = 20 * time.Second
 	// drainAnswerMax must not let the lease of another leader end.
 	drainAnswerMax = cluster.DrainLease * 2 / 3
 	// drainRenewal fits twice into the rest of a lease.

@@ -137,6 +137,14 @@ func (r *Replica) copiedByISR() cluster.Offset {
 	return max(copied, r.highWatermark)
 }
 
+// Undrained returns the followers in the ISR whose election would lose records with acks=1, or double unrepeatable ones.
+func (r *Replica) Undrained() []cluster.BrokerID {
+	end := max(r.lead.end, r.lead.unrepeatableEnd)
+	return slices.DeleteFunc(slices.Clone(r.isr.maximal()), func(id cluster.BrokerID) bool {
+		return id == r.settings.Self || max(r.FollowerEnd(id), r.highWatermark) >= end
+	})
+}
+
 // Drain has a leader be Draining until an instant, or until it follows. It reports whether the whole ISR has the records
 // with acks=1, and their producers are answered. The caller excludes appends.
 func (r *Replica) Drain(id cluster.DrainID, until Instant) (drained bool) {

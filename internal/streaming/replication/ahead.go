@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -77,6 +78,16 @@ func (h *hosted) drain(id cluster.DrainID) error {
 		return kerr.OffsetNotAvailable
 	}
 	return nil
+}
+
+// CatchingUp reports whether a drain would wait for a follower that has not been silent for a time.
+func (m *Manager) CatchingUp(silence time.Duration) bool {
+	fetches := func(id cluster.BrokerID) bool { return !m.activity.silent(id, m.now(), silence) }
+	return slices.ContainsFunc(m.partitions.all(), func(h *hosted) bool {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return h.usableLocked() == nil && h.replica.IsLeader() && slices.ContainsFunc(h.replica.Undrained(), fetches)
+	})
 }
 
 // callOff answers cluster.CallOffTimestamp. The producers that the drain holds retry at this leader.

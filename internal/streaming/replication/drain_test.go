@@ -91,6 +91,22 @@ func TestCommittedRecordsAreAcknowledgedAfterTheirReplicaHasMoved(t *testing.T) 
 	}
 }
 
+func TestAStopWaitsOnlyForAFollowerThatFetchesAndLacksRecords(t *testing.T) {
+	c := newTestCluster(t, 2, unhurried)
+	c.elect(t0, 1, ids(1, 2), 1)
+	m := c.brokers[1].manager
+	if m.CatchingUp(time.Hour) {
+		t.Error("it waits without a record")
+	}
+	must.NoError(t, c.await(c.produce(1, t0, AcksLeader, "a")).Err)
+	m.activity.reset(m.now().Add(-time.Minute))
+	if recent, silent := m.CatchingUp(time.Hour), m.CatchingUp(time.Second); !recent || silent {
+		t.Errorf("it waits for a follower that fetches: %v; for a silent one: %v", recent, silent)
+	}
+	c.tell(2, t0)
+	c.eventually("the follower has the record", func() bool { return !m.CatchingUp(time.Hour) })
+}
+
 func TestADrainThatIsCalledOffHoldsNoProducer(t *testing.T) {
 	c := newTestCluster(t, 2, unhurried)
 	c.elect(t0, 1, ids(1, 2), 1)
