@@ -24,7 +24,7 @@ func TestTypingAcrossRefreshes(t *testing.T) {
 	typed := 0
 	for path, text := range map[string]string{
 		"topics": "orders", "topics/orders": "Delete the topic", "topics/orders/records?follow=1": "Stop following", "topics/orders/delete": "Write its name",
-		"groups": "billing", "group?id=billing": "Continue from", "brokers/1": "Broker 1", "elections": "Elections", "znodes/": "brokers",
+		"groups": "billing", "group?id=billing": "Reset offsets", "brokers/1": "Broker 1", "elections": "Elections", "znodes/": "brokers",
 	} {
 		b.visit(server.URL()+path, text)
 		b.eval(`document.querySelectorAll("details").forEach((form) => form.open = true)`)
