@@ -62,6 +62,10 @@ final class Broker {
                 original.put(key, text(value));
               }
             });
+    // With the tests' default, Apache's first retention is over before its broker serves. Ours
+    // would come in the middle of a test, and delete its records, whose timestamps are from 1970.
+    String secondCheck = original.getProperty("log.retention.check.interval.ms", "300000");
+    original.replace("log.initial.task.delay.ms", "100", secondCheck);
     // The tests' default is a version that was never released.
     if (original.getProperty("inter.broker.protocol.version", "").startsWith("4.")) {
       original.remove("inter.broker.protocol.version");

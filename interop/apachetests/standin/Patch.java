@@ -43,6 +43,10 @@ public final class Patch {
     edit("org.apache.kafka.test.TestSslUtils$CertificateBuilder")
         .getConstructor("(ILjava/lang/String;)V")
         .insertBeforeBody("$2 = $2.replace(\"SHA1\", \"SHA256\");");
+    // A test advances its brokers' clock between two appends. A real clock must move, too.
+    edit("org.apache.kafka.common.utils.MockTime")
+        .getDeclaredMethod("sleep")
+        .insertBefore("Thread.sleep(Math.min($1, 2L));");
     // ApacheDS keeps a connection that its client has closed, and then spins on it.
     edit("org.apache.directory.server.kerberos.protocol.KerberosProtocolHandler")
         .getDeclaredMethod("inputClosed")
