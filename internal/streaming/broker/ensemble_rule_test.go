@@ -191,8 +191,8 @@ func TestReplacedControllerKeepsTheTopicThatWasCreatedAgain(t *testing.T) {
 	}
 }
 
-// countSyncs passes connections on to an ensemble.
-func countSyncs(listener net.Listener, target string, syncs *atomic.Int64) {
+// countSyncs passes connections on to an ensemble. It also notes when the balancer has read its znode.
+func countSyncs(listener net.Listener, target string, syncs *atomic.Int64, balanced *atomic.Bool) {
 	for {
 		near, err := listener.Accept()
 		if err != nil {
@@ -214,7 +214,11 @@ func countSyncs(listener net.Listener, target string, syncs *atomic.Int64) {
 				if connected && jute.OpCode(binary.BigEndian.Uint32(header[8:])) == jute.OpSync {
 					syncs.Add(1)
 				}
-				_, _ = io.CopyN(io.Discard, sent, int64(binary.BigEndian.Uint32(header[:]))-8)
+				var body strings.Builder
+				_, _ = io.CopyN(&body, sent, int64(binary.BigEndian.Uint32(header[:]))-8)
+				if strings.Contains(body.String(), "/balancer") {
+					balanced.Store(true)
+				}
 			}
 		}()
 	}
@@ -225,8 +229,9 @@ func TestSyncsDoNotGrowWithTheTopics(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 0, nil)
 	var syncs atomic.Int64
+	var balanced atomic.Bool
 	listener := porttest.Listen(t)
-	go countSyncs(listener, c.servers, &syncs)
+	go countSyncs(listener, c.servers, &syncs, &balanced)
 	c.servers, c.fs = listener.Addr().String(), vfs.NewMem()
 	c.start(1)
 	defer func() { c.shutdown(1) }()
@@ -239,6 +244,12 @@ func TestSyncsDoNotGrowWithTheTopics(t *testing.T) {
 	_, err := admin.CreateTopics(t.Context(), 1, 1, nil, names...)
 	must.NoError(t, err)
 	c.until("all topics are hosted", hosted)
+	// Each of these syncs once after a start, which must not count for the request.
+	c.until("the balancer has had its first round", balanced.Load)
+	c.until("the registrations are read", func() bool {
+		request := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
+		return askBroker[*kmsg.ApiVersionsResponse](c, 1, request).FinalizedFeaturesEpoch >= 0
+	})
 
 	syncs.Store(0)
 	if described, err := admin.DescribeTopicConfigs(t.Context(), names...); len(described) != len(names) || syncs.Load() != 1 || err != nil {
