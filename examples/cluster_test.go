@@ -23,7 +23,9 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	cluster, err = understudy.Start(ctx, understudy.Config{Data: data, Brokers: 3, Faults: true, Properties: map[string]string{"default.replication.factor": "3"}})
+	// A broker that has just restarted may not be in sync yet. With a minimum of 1, the next kill could hit the only one that is.
+	properties := map[string]string{"default.replication.factor": "3", "min.insync.replicas": "2"}
+	cluster, err = understudy.Start(ctx, understudy.Config{Data: data, Brokers: 3, Faults: true, Properties: properties})
 	if err != nil {
 		log.Fatal(err)
 	}
