@@ -34,6 +34,14 @@ func (l *Log) Losses() (losses []cluster.Loss) {
 	return losses
 }
 
+// Repairs is for another replica that copies from this one.
+func (l *Log) Repairs() cluster.Repairs {
+	losses := l.Losses()
+	l.published.RLock()
+	defer l.published.RUnlock()
+	return cluster.Repairs{Losses: losses, Rewrites: l.published.rewrites}
+}
+
 // NoteLosses adds offsets that no replica has returned to Truncations: durably, unless the disk is full.
 func (r Repairer) NoteLosses(losses ...cluster.Loss) error {
 	l, at := r.log, r.log.location

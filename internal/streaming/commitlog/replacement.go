@@ -533,6 +533,9 @@ func (r *Replacement) publish(names []string) error {
 	p := l.published
 	p.Lock()
 	p.segments = slices.Concat(p.segments[:at], fresh, p.segments[at+len(old):])
+	if r.copied != nil {
+		p.rewrites++
+	}
 	p.Unlock()
 	l.published.hints.clear()
 	l.producers.trimSnapshots(never)

@@ -331,6 +331,9 @@ func TestRepairFromADifferentlyCleanedReplica(t *testing.T) {
 			}
 		}
 		must.NoError(t, l.Repairer().RepairCompacted(l.EndOffset(), read))
+		if repaired, cleaned := l.Repairs().Rewrites, source.Repairs().Rewrites; repaired != 1 || cleaned != 0 {
+			t.Errorf("segment %d: the log counts %d rewrites, and its source %d", i, repaired, cleaned)
+		}
 		base := l.published.active().base
 		if got, want := readValues(t, l, 0, base, 500), readValues(t, source, 0, base, 500); !slices.Equal(got, want) {
 			t.Errorf("segment %d: got %v\nwant %v", i, got, want)

@@ -24,6 +24,7 @@ type segmentSet struct {
 	unstable      cluster.Offset // first offset of the oldest pending transaction
 	hasUnstable   bool
 	fresh         freshRecords
+	rewrites      int64 // see cluster.Repairs
 }
 
 // view is the published state at one moment.

@@ -104,14 +104,14 @@ func (p Partition) Offset(ctx context.Context, timestamp int64) (cluster.Offset,
 	return offset, cluster.LogTailIn(&tags), err
 }
 
-// Losses returns the records that the replica has given up. Apache's brokers and our earlier versions name none.
-func (p Partition) Losses(ctx context.Context) ([]cluster.Loss, error) {
+// Repairs asks what repairs have done to the replica. Apache's brokers and our earlier versions name nothing.
+func (p Partition) Repairs(ctx context.Context) (cluster.Repairs, error) {
 	p.Replica = cluster.DebugReplica
-	_, tags, err := p.listOffset(ctx, cluster.LossesTimestamp)
+	rewrites, tags, err := p.listOffset(ctx, cluster.LossesTimestamp)
 	if errors.Is(err, kerr.UnsupportedVersion) {
-		return nil, nil
+		return cluster.Repairs{}, nil
 	}
-	return cluster.LossesIn(&tags), err
+	return cluster.Repairs{Losses: cluster.LossesIn(&tags), Rewrites: int64(rewrites)}, err
 }
 
 func (p Partition) listOffset(ctx context.Context, timestamp int64) (cluster.Offset, kmsg.Tags, error) {

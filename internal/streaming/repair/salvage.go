@@ -46,14 +46,14 @@ func (r *Repairer) salvage(ctx context.Context, s *salvage, other peers.Partitio
 	s.cleaned, s.own, s.givenUp = s.repairer.Cleaned(), ownSource(r.Self, s.log), s.log.Losses()
 	for _, id := range r.sources(s.state, tried.absent) {
 		ask, hangUp, err := r.Connect(ctx, id)
-		var losses []cluster.Loss
+		var repairs cluster.Repairs
 		if err == nil {
 			defer hangUp()
 			other.Ask = ask
-			losses, err = other.Losses(ctx)
-			s.givenUp = append(s.givenUp, losses...)
+			repairs, err = other.Repairs(ctx)
+			s.givenUp = append(s.givenUp, repairs.Losses...)
 		}
-		s.others = append(s.others, otherSource(ctx, id, other, losses, s.log.Config().Tiered, err))
+		s.others = append(s.others, otherSource(ctx, id, other, repairs, s.log.Config().Tiered, err))
 	}
 	s.refusal = r.mayGiveUp(s, damage, tried)
 	// A replica that returns would delete what is before its leader's start.

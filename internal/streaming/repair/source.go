@@ -106,10 +106,11 @@ func ownSource(self cluster.BrokerID, log *commitlog.Log) *source {
 	}}
 }
 
-var errOtherLosses = errors.New("it has given up other records since the repair began")
+var errSourceRepaired = errors.New("its own repair has changed it since this one began")
 
-// otherSource reads a replica for as long as it has these losses. The gap of a later one would pass for a cleaner's.
-func otherSource(ctx context.Context, id cluster.BrokerID, other peers.Partition, losses []cluster.Loss, tiered bool, failure error) *source {
+// otherSource reads a replica for as long as no further repair changes it. The gap of a later loss would pass for a
+// cleaner's. A rewrite can remove a value that was read already, together with its tombstone.
+func otherSource(ctx context.Context, id cluster.BrokerID, other peers.Partition, known cluster.Repairs, tiered bool, failure error) *source {
 	s := &source{id: id, failure: failure}
 	s.copy = func(from, _ cluster.Offset) ([]byte, cluster.Offset, error) {
 		batches, committed, err := other.Fetch(ctx, from, fetchBytes)
@@ -117,8 +118,8 @@ func otherSource(ctx context.Context, id cluster.BrokerID, other peers.Partition
 			return nil, committed, err
 		}
 		// A replica notes a loss before it has the gap.
-		if now, err := other.Losses(ctx); err != nil || !slices.Equal(now, losses) {
-			return nil, committed, cmp.Or(err, errOtherLosses)
+		if now, err := other.Repairs(ctx); err != nil || now.Rewrites != known.Rewrites || !slices.Equal(now.Losses, known.Losses) {
+			return nil, committed, cmp.Or(err, errSourceRepaired)
 		}
 		return batches, committed, nil
 	}

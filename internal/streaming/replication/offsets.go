@@ -155,7 +155,8 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 	case part.Timestamp == cluster.EpochBeginTimestamp:
 		return m.epochBegin(part.TP)
 	case part.Timestamp == cluster.LossesTimestamp:
-		none.Losses, none.Err = m.losses(part.TP, mayWait)
+		repairs, err := m.repairs(part.TP, mayWait)
+		none.Losses, none.Offset, none.Err = repairs.Losses, cluster.Offset(repairs.Rewrites), err
 		return none
 	}
 	h, err := m.leaderAccess(part.TP, part.CurrentLeaderEpoch)

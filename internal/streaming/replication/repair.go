@@ -29,16 +29,16 @@ func (m *Manager) newRepairer() *repair.Repairer {
 // RoomForRepair returns the bytes for which the repair of a log waits, or 0.
 func (m *Manager) RoomForRepair(log *commitlog.Log) int64 { return m.repairer.RoomNeeded(log) }
 
-// losses returns the records that a replica has given up, whatever its role.
-func (m *Manager) losses(tp cluster.TopicPartition, mayWait bool) ([]cluster.Loss, error) {
+// repairs returns what repairs have done to a replica, whatever its role.
+func (m *Manager) repairs(tp cluster.TopicPartition, mayWait bool) (cluster.Repairs, error) {
 	if !mayWait {
-		return nil, commitlog.ErrWouldWait
+		return cluster.Repairs{}, commitlog.ErrWouldWait
 	}
 	h, err := m.usable(tp)
 	if err != nil {
-		return nil, err
+		return cluster.Repairs{}, err
 	}
-	return h.log.Losses(), nil
+	return h.log.Repairs(), nil
 }
 
 // RepairState implements repair.Replica.
