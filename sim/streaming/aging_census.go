@@ -68,7 +68,7 @@ func (l *lifetime) exemptions() []exemption {
 		{`\.refused\.first\.tp\.Topic$`, inNames, 1},
 		// Followers abandon their sessions in each skip, and those stay for a day.
 		{`FetchSessions\.byID$`, inEntries, 20},
-		// As in Kafka, a log that gets no records is not cleaned again, and keeps its last snapshot of producers.
+		// As in Kafka, a log that gets no records is not cleaned again, and keeps its snapshot files.
 		{`^file /logs/__[a-z_]+-N$`, inEntries, 5 * segments},
 		{`^file /logs/__.*\.log$`, inBytes, int(l.source.config.segmentBytes)},
 		{`^commitlog\..*\.(segments|snapshots|listed)$`, inEntries, segments},

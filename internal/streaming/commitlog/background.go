@@ -192,11 +192,7 @@ func (k *keeper) visitLogs() {
 		k.runRetention()
 	}
 	if due("producers", periods.ProducerExpirationCheck) {
-		for l := range k.logs {
-			l.writer.Lock()
-			l.producers.table.Expire(k.m.ExpiryMs(now), k.m.expirationMs.Load())
-			l.writer.Unlock()
-		}
+		k.expireProducers(now)
 	}
 }
 

@@ -144,6 +144,19 @@ func (t *Table) Restore(snapshot []byte, nowMs int64) error {
 	return nil
 }
 
+// OnlyTransactions returns a snapshot without the producers that have no open transaction. A damaged one stays as it is.
+func OnlyTransactions(snapshot []byte) []byte {
+	var table Table
+	if table.Restore(snapshot, 0) != nil {
+		return snapshot
+	}
+	maps.DeleteFunc(table.producers, func(_ int64, p *producer) bool { return p.txnFirst == cluster.NoOffset })
+	return table.Snapshot()
+}
+
+// IsEmpty reports whether the table has no producers.
+func (t *Table) IsEmpty() bool { return len(t.producers) == 0 }
+
 // Clear forgets the producers and their transactions. Guards stay valid.
 func (t *Table) Clear() { t.producers, t.transactions = nil, nil }
 

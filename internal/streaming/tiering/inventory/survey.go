@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"understudy/internal/streaming/cluster"
@@ -87,7 +86,8 @@ func (r *Reader) Survey(ctx context.Context, p catalog.Partition, names []string
 func (r *Reader) End(ctx context.Context, s *Survey) (last *catalog.Segment, after commitlog.Beginning, err error) {
 	for tries := 0; len(s.Copies) > 0 && tries < unusableMax; tries++ { // more than a few mean a wrong store or key
 		last = slices.MaxFunc(s.Copies, catalog.Further)
-		if after, err = beginningAfter(ctx, r.Archive, last, withoutSequences); !archive.Unusable(err) {
+		// A running producer is ahead of the last copy, and librdkafka takes a gap in its sequence for fatal.
+		if after, err = beginningAfter(ctx, r.Archive, last, producers.OnlyTransactions); !archive.Unusable(err) {
 			break
 		}
 		s.leaveOut(last, err)
@@ -127,17 +127,6 @@ func (s *Survey) Plan(l catalog.Lineage, undelete bool) (catalog.Chain, cluster.
 // BeginningAfter downloads what a log needs to continue after a copy.
 func BeginningAfter(ctx context.Context, store archive.Archive, s *catalog.Segment) (commitlog.Beginning, error) {
 	return beginningAfter(ctx, store, s, slices.Clip)
-}
-
-// withoutSequences leaves only the open transactions in a snapshot. A running producer is ahead of the last copy, and
-// librdkafka takes a gap in its sequence for fatal.
-func withoutSequences(snapshot []byte) []byte {
-	var table producers.Table
-	if table.Restore(snapshot, 0) != nil {
-		return snapshot // NewBeginning reports it
-	}
-	table.Expire(math.MaxInt64/2, 1)
-	return table.Snapshot()
 }
 
 func beginningAfter(ctx context.Context, store archive.Archive, s *catalog.Segment, edit func([]byte) []byte) (commitlog.Beginning, error) {
