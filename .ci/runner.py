@@ -57,7 +57,7 @@ def say(text: str) -> None:
 
 
 class Queue:
-    """Jobs that begin in their order, AT_A_TIME at most."""
+    """Jobs that begin in their order, AT_A_TIME at most, next to those that mostly wait."""
 
     def __init__(self, jobs: Iterable[Job]) -> None:
         self.rest = iter(jobs)
@@ -66,7 +66,9 @@ class Queue:
 
     def has_room(self, job: Job) -> bool:
         jobs = [job, *(a.job for a in self.running.values())]
-        return len(jobs) <= (1 if any(j.row.alone for j in jobs) else AT_A_TIME)
+        if any(j.row.alone for j in jobs):
+            return len(jobs) == 1
+        return sum(not j.waits() for j in jobs) <= AT_A_TIME
 
     def fill(self, keys: dict[str, str], deadline: float) -> None:
         while self.head and self.has_room(self.head) and time.monotonic() < deadline:

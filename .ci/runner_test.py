@@ -50,6 +50,10 @@ class Commands(unittest.TestCase):
         self.begin(row("a", "echo >bin/pipe; touch bin/a", more=""), row("b", "cat bin/pipe; touch bin/b", more=""), row("c", "ls bin/{a,b}"))
         self.shell(".ci/run a b c")
 
+    def test_a_job_that_waits_runs_next_to_two(self) -> None:
+        self.begin(row("a", "echo >bin/pipe", more="waiting = ['']"), row("b", "echo >bin/other", more=""), row("c", "cat bin/{pipe,other}", more=""))
+        self.shell("mkfifo bin/other; .ci/run a b c")
+
     def test_a_job_that_yields_runs_next_to_any(self) -> None:
         self.begin(row("a", "echo >bin/pipe"), row("b"), "[c]\ntier = 'qualify'\ncommand = 'yield; cat bin/pipe'")
         self.shell(".ci/run a b c")

@@ -25,6 +25,7 @@ class Row:
     seconds: int | str = "unknown"
     each: str = ""
     change: list[str] = field(default_factory=list)
+    waiting: list[str] = field(default_factory=list)
     files: str = ""
     needs: str = ""
     alone: bool = False
@@ -41,6 +42,9 @@ class Job:
     def is_called(self, name: str) -> bool:
         """A name also stands for the jobs below it."""
         return (self.name + "/").startswith(name.rstrip("/") + "/")
+
+    def waits(self) -> bool:
+        return " ".join(self.words) in self.row.waiting
 
     def key(self) -> str:
         """Hashes the command, and the inputs as git's index has them. It is the same in every clone."""
