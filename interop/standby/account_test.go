@@ -85,10 +85,11 @@ func (s *stage) checkProducers(stored map[string]counts) {
 				// The source has told of it, or its answer was lost with the source.
 				mayLack := s.failover && (strings.HasSuffix(e.value(), ".cut") || e.phase == cut) && (e.phase == cut || e.kind == "failed")
 				if s.failover && e.phase < cut {
-					mayLack = e.atMs >= loss.CompleteMs
+					copiedMs := max(loss.CompleteMs, s.copiedMs) // an early time excuses no loss
+					mayLack = e.atMs >= copiedMs
 					// A commit is acknowledged before its markers are written. They are there when the next transaction ends.
 					if role == "transactional" && i+1 < len(ends) && strings.Contains(s.torn, name) {
-						mayLack = ends[i+1].atMs >= loss.CompleteMs
+						mayLack = e.atMs >= loss.CompleteMs && ends[i+1].atMs >= copiedMs
 					}
 				}
 				switch {

@@ -101,9 +101,10 @@ func eventually(t *testing.T, what string, attempt func() error) {
 type stage struct {
 	*rig.Sites
 	scenario
-	t       *testing.T
-	clients *audience
-	torn    string // what a failover has listed
+	t        *testing.T
+	clients  *audience
+	torn     string // what a failover has listed
+	copiedMs int64  // the copy had all earlier records when its link was cut
 }
 
 func setUp(t *testing.T, c scenario) *stage {
@@ -228,7 +229,11 @@ func (s *stage) expectRole(want plan.Role) {
 // catchUp returns when the standby has all that was written before the call.
 func (s *stage) catchUp() {
 	s.t.Helper()
-	since := time.Now().UnixMilli()
+	s.awaitComplete(time.Now().UnixMilli())
+}
+
+func (s *stage) awaitComplete(since int64) {
+	s.t.Helper()
 	eventually(s.t, "a complete copy", func() error {
 		if status := s.status().Status; status.CompleteMs < since || len(status.Obstacles()) > 0 {
 			return fmt.Errorf("%+v", status)
@@ -301,7 +306,12 @@ func (s *stage) failOver() {
 	t, source, standby := s.t, s.admin(s.Source), s.admin(s.Standby)
 	view, err := source.Metadata(harness.Limited(t), "__consumer_offsets")
 	must.NoError(t, err)
+	// A failover names a time before the last commits, and a second more for the source's clocks. So this time is before them.
 	completeMs := s.status().Status.CompleteMs
+	s.awaitComplete(completeMs + 2000)
+	s.clients.awaitProgress()
+	s.catchUp()
+	s.copiedMs = s.status().Status.CompleteMs
 	for i, link := range s.Link {
 		if int32(i+1) != view.Topics["__consumer_offsets"].Partitions[0].Leader {
 			link.Shut()
@@ -327,7 +337,7 @@ func (s *stage) failOver() {
 	s.Source.KillAll()
 	s.torn = s.command("failover", "--yes")
 	t.Log(s.torn)
-	if named := s.status().State.Loss.CompleteMs; named == 0 || named < completeMs { // an early time would excuse any loss
+	if named := s.status().State.Loss.CompleteMs; named == 0 || named < completeMs {
 		t.Errorf("the failover names the time %d, and the copy was complete at %d", named, completeMs)
 	}
 	s.clients.nextPhase()
