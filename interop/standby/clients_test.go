@@ -187,6 +187,19 @@ func (a *audience) awaitProgress() {
 	}, "idempotent", "transactional", "running", "streams")
 }
 
+// awaitPoll waits for a whole poll of librdkafka's idempotent producer, which reports acknowledgements only then.
+func (a *audience) awaitPoll() {
+	a.t.Helper()
+	before := map[string]int{}
+	a.each(func(name string, events []event) { before[name] = len(events) })
+	a.until("a poll", func(name string, events []event) string {
+		if strings.HasPrefix(name, "librdkafka") && len(ofKind(events[before[name]:], "polled")) < 2 {
+			return "has not polled"
+		}
+		return ""
+	}, "idempotent")
+}
+
 func ofKind(events []event, kinds ...string) []event {
 	return slices.DeleteFunc(slices.Clone(events), func(e event) bool { return !slices.Contains(kinds, e.kind) })
 }

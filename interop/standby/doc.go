@@ -3,7 +3,7 @@
 // A client has one role, and is named LIBRARY-ROLE. It prints lines of "NAME EVENT DETAIL". Each line on its stdin begins
 // the next phase: cut, moved, ending. Its values are NAME.NUMBER, and a transaction writes one to each of three partitions.
 //
-//	idempotent     writes to the topic "plain" until the end: acked, failed
+//	idempotent     writes to the topic "plain" until the end: acked, failed; librdkafka also says polled
 //	transactional  writes to "atomic" until the end, and aborts each fourth transaction: acked, aborted, failed
 //	held           one transaction in "held": begun; after the cut, written; after the move, acked or failed
 //	running        reads "plain" and "atomic" in a group, and commits after each poll: read VALUE/PARTITION

@@ -340,6 +340,7 @@ func (s *stage) failOver() {
 	if named := s.status().State.Loss.CompleteMs; named == 0 || named < completeMs {
 		t.Errorf("the failover names the time %d, and the copy was complete at %d", named, completeMs)
 	}
+	s.clients.awaitPoll() // otherwise the source's last acknowledgement would pass for the standby's
 	s.clients.nextPhase()
 	must.NoError(t, s.Lead(t.Context(), s.Standby))
 }

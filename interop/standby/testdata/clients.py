@@ -47,6 +47,7 @@ class Client:
             producer.produce("plain", value, self.name, partition=number % 3, on_delivery=self.delivered)
             time.sleep(0.2)
             producer.poll(0)
+            self.say("polled")
         producer.flush()
         self.say("done")
 
