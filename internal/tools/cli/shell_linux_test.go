@@ -60,7 +60,8 @@ func TestACommandEndsWithItsChildren(t *testing.T) {
 const asOperator = "UNDERSTUDY_TEST_OPERATOR"
 
 func TestCommandsThatAsk(t *testing.T) {
-	const ask = `echo Password: >/dev/tty; [ "$(head -n 1 /dev/tty)" = secret ]` // as ssh asks
+	// It asks as ssh does. It does not fork: a child that begins between Ctrl-Z and fg can stay stopped.
+	const ask = `echo Password:$$: >/dev/tty; read -r answer </dev/tty; [ "$answer" = secret ]`
 	switch os.Getenv(asOperator) {
 	case "takeover":
 		all := takeover{pace: pace{limit: time.Hour}, members: []string{"a:1", "b:1", "c:1"}, inTurns: hasTerminal()}
@@ -82,8 +83,14 @@ func TestCommandsThatAsk(t *testing.T) {
 		term := terminal.Open(t, "", append(os.Environ(), asOperator+"="+command, "PROGRAM="+program))
 		term.Type(`"$PROGRAM" -test.run=^TestCommandsThatAsk$` + "\n")
 		term.Await("Password:")
+		asker := term.Await(":")
 		term.Type(terminal.CtrlZ)
 		term.Await("Stopped")
+		term.Await("\n")
+		for state := []byte{}; !bytes.Contains(state, []byte(") T ")); time.Sleep(time.Millisecond) { // or it would read the next line
+			state, err = os.ReadFile("/proc/" + asker + "/stat")
+			must.NoError(t, err)
+		}
 		term.Type("fg\n")
 		term.Await("TestCommandsThatAsk")
 		term.Type("secret\n")
