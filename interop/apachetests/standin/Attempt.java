@@ -32,11 +32,15 @@ final class Attempt {
   private static final int FAILURES_MAX = 40;
   private static final int LOG_MAX = 300_000;
 
-  /** Methods that depend on a failed comparison being thrown. */
+  /**
+   * Methods that depend on a failed comparison being thrown. Scala has inlined TestUtils.retry into
+   * the local functions checkConfig.
+   */
   private static final Pattern NEEDS_THROW =
       Pattern.compile(
           "retry.*|tryUntil.*|waitForConfigOnServer|wait(Until|For)(True|Condition)"
-              + "|computeUntilTrue|assertThrows|assertNotNull|assertInstanceOf");
+              + "|computeUntilTrue|assertThrows|assertNotNull|assertInstanceOf"
+              + "|checkConfig\\$\\d+");
 
   final String name;
   final Instant began = Instant.now();
