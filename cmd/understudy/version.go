@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"runtime/debug"
 	"strings"
 
@@ -10,7 +11,7 @@ import (
 
 // unreleased is the version of a build without a git tag. It ends in -dev, except in the candidates of a release.
 // Packagers can set it: -ldflags '-X main.unreleased=0.1.0'.
-var unreleased = "0.1.0"
+var unreleased = "0.2.0-dev"
 
 // versionCommand is another spelling of --version.
 func versionCommand() *cobra.Command {
@@ -28,14 +29,18 @@ func version() string {
 	return versionOf(info.Main.Version, unreleased)
 }
 
+// pseudoVersion finds the time and the commit in the version that Go makes up for a commit without a tag. Before them is
+// v0.0.0, or the version after the latest tag.
+var pseudoVersion = regexp.MustCompile(`\d{14}-[0-9a-f]{12}(\+dirty)?$`)
+
 // versionOf converts the version of the module, which Go takes from git or from `go install`, to
 // the version of the program.
 func versionOf(module, untagged string) string {
-	commit, noTag := strings.CutPrefix(module, "v0.0.0-")
+	commit := pseudoVersion.FindString(module)
 	switch {
 	case module == "" || module == "(devel)": // go run, or no git
 		return untagged
-	case !noTag:
+	case commit == "":
 		return strings.TrimPrefix(module, "v")
 	case strings.HasSuffix(untagged, "-dev"):
 		return untagged + "." + commit

@@ -10,9 +10,10 @@ func TestVersionOf(t *testing.T) {
 		{"v0.0.0-" + commit, "0.1.0-dev", "0.1.0-dev." + commit},
 		{"v0.0.0-" + commit, "0.1.0", "0.1.0"},
 		{"v0.0.0-" + commit + "+dirty", "0.1.0", "0.1.0+dirty"},
+		{"v0.1.1-0." + commit, "0.2.0-dev", "0.2.0-dev." + commit},
+		{"v0.1.1-0." + commit, "0.2.0", "0.2.0"},
 		{"v0.1.0", "0.1.0-dev", "0.1.0"},
 		{"v0.1.0+dirty", "0.1.0", "0.1.0+dirty"},
-		{"v0.1.1-0." + commit, "0.2.0-dev", "0.1.1-0." + commit},
 	} {
 		if got := versionOf(c.module, c.untagged); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
