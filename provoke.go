@@ -171,7 +171,7 @@ func (c *Cluster) running() (running []*broker.Broker) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, one := range c.brokers {
-		if !c.killed[i+1] && !c.faults.brokers[i+1].Paused() {
+		if paused := c.config.Faults && c.faults.brokers[i+1].Paused(); !c.killed[i+1] && !paused {
 			running = append(running, one)
 		}
 	}

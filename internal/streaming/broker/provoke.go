@@ -192,6 +192,14 @@ func firstError(response kmsg.Response) error {
 				codes = append(codes, partition.ErrorCode)
 			}
 		}
+	case *kmsg.FindCoordinatorResponse:
+		return withMessage(response.ErrorCode, response.ErrorMessage)
+	case *kmsg.CreateTopicsResponse:
+		for _, topic := range response.Topics {
+			if topic.ErrorCode != 0 && topic.ErrorCode != kerr.RequestTimedOut.Code { // CreateTopic does not let it wait for leaders
+				return withMessage(topic.ErrorCode, topic.ErrorMessage)
+			}
+		}
 	case *kmsg.ElectLeadersResponse:
 		codes = append(codes, response.ErrorCode)
 		for _, topic := range response.Topics {
