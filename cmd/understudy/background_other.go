@@ -11,6 +11,8 @@ import (
 
 func detached() *syscall.SysProcAttr { return nil }
 
+func leaveProcessGroup() {}
+
 func keepDescriptorsFromChildren() {}
 
 func lockHolder(string) (int, error) { return 0, errors.ErrUnsupported }

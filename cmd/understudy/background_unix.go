@@ -11,6 +11,9 @@ import (
 
 func detached() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
+// leaveProcessGroup keeps signals for the parent's group and terminal away. It fails only in a group's leader.
+func leaveProcessGroup() { _, _ = syscall.Setsid() }
+
 // keepDescriptorsFromChildren marks the descriptors that this process has inherited, such as the lock of flock(1). Go
 // marks only those that it opens itself.
 func keepDescriptorsFromChildren() {

@@ -32,7 +32,7 @@ func command() *cobra.Command {
 		RunE:                  runGroup,
 		DisableFlagsInUseLine: true,
 	}
-	root.AddCommand(startCommand(), stopCommand(), coordinatorCommand(), brokerCommand(), containerCommand(), verifyCommand(), toolCommand(), versionCommand())
+	root.AddCommand(startCommand(), stopCommand(), coordinatorCommand(), brokerCommand(), containerCommand(), verifyCommand(), toolCommand(), versionCommand(), fixtureCommand())
 	root.AddCommand(cli.StrictFlags(demoCommand(), explainCommand())...)
 	root.AddCommand(cli.Commands()...)
 	root.InitDefaultHelpCmd()

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -107,28 +108,35 @@ func listed(faults []understudy.ProvokedFault) []provokedFault {
 }
 
 func provoke(ctx context.Context, w http.ResponseWriter, r *http.Request, cluster *understudy.Cluster) {
+	fault, err := readFault(http.MaxBytesReader(w, r.Body, faultBytesMax))
+	if err != nil {
+		respond(w, http.StatusBadRequest, failure(fmt.Errorf(`%w: send one JSON object, such as {"fault": "kill", "broker": 1}`, err)))
+		return
+	}
+	provoked, err := cluster.Provoke(ctx, fault)
+	if err != nil {
+		respond(w, http.StatusBadRequest, failure(err))
+		return
+	}
+	respond(w, http.StatusOK, inJSON(provoked))
+}
+
+// readFault reads a fault in JSON.
+func readFault(from io.Reader) (understudy.Fault, error) {
 	var asked struct {
 		understudy.Fault
 		Partition *int  `json:"partition"`
 		DelayMs   int64 `json:"delayMs"`
 	}
-	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, faultBytesMax))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&asked); err != nil {
-		respond(w, http.StatusBadRequest, failure(fmt.Errorf(`%w: send one JSON object, such as {"fault": "kill", "broker": 1}`, err)))
-		return
+	if err := decodeStrictly(from, &asked); err != nil {
+		return understudy.Fault{}, err
 	}
 	if asked.Partition != nil { // programs that send all fields have a 0 without a topic
 		asked.Fault.Partition, asked.OnlyPartition = *asked.Partition, asked.Topic != ""
 	}
 	// More than the maximum must not overflow.
 	asked.Delay = time.Duration(min(max(asked.DelayMs, -1), int64(24*time.Hour/time.Millisecond))) * time.Millisecond
-	provoked, err := cluster.Provoke(ctx, asked.Fault)
-	if err != nil {
-		respond(w, http.StatusBadRequest, failure(err))
-		return
-	}
-	respond(w, http.StatusOK, inJSON(provoked))
+	return asked.Fault, nil
 }
 
 func failure(err error) map[string]string {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -194,6 +195,18 @@ func ParseBroker(values map[string]string, strict bool) (*Broker, []Warning, err
 	s.reporters(b)
 	s.consistency(b)
 	return b, s.warnings, s.err()
+}
+
+// CheckBrokerKeys returns an error that names the keys which no broker knows. It does not check values.
+func CheckBrokerKeys(values map[string]string) error {
+	_, warnings, _ := ParseBroker(values, false)
+	var unknown []error
+	for _, warning := range warnings {
+		if strings.HasPrefix(warning.Message, noSuchKey) {
+			unknown = append(unknown, errors.New(warning.String()))
+		}
+	}
+	return errors.Join(unknown...)
 }
 
 // withUnderscore repairs the names of two listeners, whose underscore the images turn into a dot.

@@ -145,10 +145,12 @@ func (s *settings) refuseSecurity(name, value, text string) {
 		"remove it to run without this protection")
 }
 
+const noSuchKey = "no such key"
+
 // unknown reports a key that is in no table. Its value can be a secret, so it is left out.
 func (s *settings) unknown(name, value string, strict bool) {
 	s.values[name] = value // a plugin's key: kept for DescribeConfigs
-	message := "no such key"
+	message := noSuchKey
 	near := nearest(name, s.table.names)
 	if near != "" {
 		message += "; did you mean " + near + "?"

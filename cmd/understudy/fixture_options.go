@@ -1,0 +1,113 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"strconv"
+	"strings"
+
+	"understudy"
+	"understudy/internal/process/config"
+	"understudy/internal/streaming/cluster"
+)
+
+// fixtureBrokersMax turns a mistaken number into an error, before it uses up the machine's ports.
+const fixtureBrokersMax = 100
+
+// readFixtureOptions returns the cluster and the topics that a fixture begins with.
+func readFixtureOptions(text []byte) (understudy.Config, []understudy.Topic, error) {
+	options := struct {
+		Brokers  int
+		Settings fixtureSettings
+		Topics   []fixtureTopic
+	}{Brokers: 1}
+	if err := decodeStrictly(bytes.NewReader(text), &options); err != nil {
+		return understudy.Config{}, nil, fmt.Errorf("the options are brokers, settings and topics: %w", err)
+	}
+	if options.Brokers < 1 || options.Brokers > fixtureBrokersMax {
+		return understudy.Config{}, nil, fmt.Errorf("%d brokers: give 1 to %d", options.Brokers, fixtureBrokersMax)
+	}
+	if err := config.CheckBrokerKeys(options.Settings); err != nil {
+		return understudy.Config{}, nil, err
+	}
+	properties := fixtureDefaults(options.Brokers)
+	maps.Copy(properties, options.Settings)
+	var topics []understudy.Topic
+	if options.Brokers > 1 { // after a kill, there may be too few brokers to create them
+		topics = []understudy.Topic{{Name: cluster.OffsetsTopic}, {Name: cluster.TransactionsTopic}}
+	}
+	for _, topic := range options.Topics {
+		topics = append(topics, understudy.Topic{Name: topic.Name, Partitions: topic.Partitions, Replicas: topic.Replicas, Properties: topic.Settings})
+	}
+	return understudy.Config{Brokers: options.Brokers, Properties: properties, Faults: true}, topics, nil
+}
+
+// fixtureDefaults let writes continue after the kill of any one of several brokers.
+func fixtureDefaults(brokers int) map[string]string {
+	replicas := min(brokers, 3)
+	inSync := strconv.Itoa(max(replicas-1, 1))
+	return map[string]string{
+		"default.replication.factor":    strconv.Itoa(replicas),
+		"min.insync.replicas":           inSync,
+		"transaction.state.log.min.isr": inSync,
+		// Kafka's 50 partitions would double the time of a short test.
+		"offsets.topic.num.partitions":         strconv.Itoa(replicas),
+		"transaction.state.log.num.partitions": strconv.Itoa(replicas),
+	}
+}
+
+// fixtureSettings also takes numbers and booleans, in their spelling of JSON.
+type fixtureSettings map[string]string
+
+func (s *fixtureSettings) UnmarshalJSON(text []byte) error {
+	var values map[string]json.RawMessage
+	if json.Unmarshal(text, &values) != nil {
+		return fmt.Errorf("settings are keys with values, not %.40s", text)
+	}
+	*s = fixtureSettings{}
+	for key, raw := range values {
+		value := string(raw)
+		switch raw[0] {
+		case '"':
+			_ = json.Unmarshal(raw, &value) // it is valid
+		case '[', '{', 'n':
+			return fmt.Errorf("the setting %s needs a text, a number or a boolean", key)
+		}
+		(*s)[key] = value
+	}
+	return nil
+}
+
+// fixtureTopic is an object, or only a name.
+type fixtureTopic struct {
+	Name                 string
+	Partitions, Replicas int
+	Settings             fixtureSettings
+}
+
+func (t *fixtureTopic) UnmarshalJSON(text []byte) error {
+	if json.Unmarshal(text, &t.Name) == nil {
+		return nil
+	}
+	type fields fixtureTopic
+	if err := decodeStrictly(bytes.NewReader(text), (*fields)(t)); err != nil {
+		return fmt.Errorf("a topic is a name, or has name, partitions, replicas and settings: %w", err)
+	}
+	return nil
+}
+
+// decodeStrictly refuses unknown fields, and names a wrong type without Go's words.
+func decodeStrictly(from io.Reader, into any) error {
+	decoder := json.NewDecoder(from)
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(into)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return fmt.Errorf("%s cannot be this %s", cmp.Or(strings.ToLower(strings.TrimPrefix(wrong.Field, "Fault.")), "it"), wrong.Value)
+	}
+	return err
+}

@@ -1,0 +1,70 @@
+//go:build unix
+
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+
+	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
+)
+
+// converse sends requests to a fixture, and expects a text in each answer. In the end, no file may be left.
+func converse(t *testing.T, exchanges [][2]string) {
+	t.Helper()
+	temporary := t.TempDir()
+	t.Setenv("TMPDIR", temporary)
+	in, requests := io.Pipe()
+	answers, out := io.Pipe()
+	ended := make(chan error)
+	go func() { ended <- runFixture(t.Context(), in, out) }()
+	reader := bufio.NewReader(answers)
+	for _, exchange := range exchanges {
+		_, err := fmt.Fprintln(requests, exchange[0])
+		must.NoError(t, err)
+		if answer, err := reader.ReadString('\n'); !strings.Contains(answer, exchange[1]) {
+			t.Errorf("%s: want %s, got %s %v", exchange[0], exchange[1], answer, err)
+		}
+	}
+	must.NoError(t, requests.Close())
+	must.NoError(t, <-ended)
+	if left, err := os.ReadDir(temporary); len(left) > 0 || err != nil {
+		t.Errorf("left: %v %v", left, err)
+	}
+}
+
+func TestFixtureNamesMistakes(t *testing.T) {
+	converse(t, [][2]string{
+		{`heal`, `start is the first request`},
+		{`start {"broker": 3}`, `unknown field \"broker\"`},
+		{`start {"brokers": 0}`, `0 brokers: give 1 to 100`},
+		{`start {"brokers": "3"}`, `brokers cannot be this string`},
+		{`start {"topics": "orders"}`, `topics cannot be this string`},
+		{`start {"topics": [{"name": "orders", "partition": 3}]}`, `unknown field \"partition\"`},
+		{`start {"settings": {"num.partition": 3}}`, `num.partition: no such key; did you mean num.partitions?`},
+		{`start {"settings": {"num.partitions": null}}`, `the setting num.partitions needs a text`},
+		{`start {"settings": {"num.partitions": "many"}}`, `num.partitions`},
+	})
+}
+
+func TestFixtureReplacesAKilledLeader(t *testing.T) {
+	longtest.Slow(t)
+	converse(t, [][2]string{
+		{`start {"topics": [{"name": "orders", "replicas": 2}]}`, `INVALID_REPLICATION_FACTOR`},
+		{`start {"brokers": 2, "topics": ["orders"], "settings": {"num.partitions": 2, "auto.create.topics.enable": false}}`, `{"result":{"kafka":"127.0.0.1:`},
+		{`start {}`, `only the first`},
+		{`provoke {"fault": "explode"}`, `explode`},
+		{`provoke {"fault": "kill", "topic": "orders", "partition": 1}`, `the leader of orders-1`},
+		{`heal`, `{"result":null}`},
+		{`faults`, `{"result":[]}`},
+		{`provoke {"fault": "move-leader", "topic": "orders"}`, `"done":1`},
+		{`provoke {"fault": "pause", "group": "audit"}`, `"done":1`},
+		{`faults`, `"fault":"pause"`},
+		{`stop`, `there is no request \"stop\"`},
+	})
+}
