@@ -1,3 +1,3 @@
-// Package examples runs the tests in the folder examples that are not written in Go, with the
-// versions of the libraries that they name.
+// Package examples installs the packages of the folder fixtures from their files, each in a new project without Go. There
+// it runs the examples that use them, with the versions of the libraries that those name, and the tests in testdata.
 package examples

@@ -1,53 +1,83 @@
+//go:build unix
+
 package examples
 
 import (
-	"encoding/json"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 
-	"understudy/internal/checks/foreign"
 	"understudy/internal/checks/harness"
 )
 
-const examples = "../../examples"
+// elsewhere is in the message for a platform without servers.
+const elsewhere = "use the container image"
 
-var binary string
-
-func TestMain(m *testing.M) { foreign.RunWith(m, &binary) }
-
-func TestPython(t *testing.T) {
-	python := foreign.Python(t, strings.Fields(harness.ReadFile(t, examples+"/python/requirements.txt"))...)
-	run(t, "python", "1 passed", python, "-m", "pytest")
+// fromManual returns the first block of a language in the manual's page.
+func fromManual(t *testing.T, language string) string {
+	t.Helper()
+	block := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(harness.ReadFile(t, "../../docs/testing.md"))
+	if block == nil {
+		t.Fatal("the manual has no block of", language)
+	}
+	return block[1]
 }
 
-func TestJava(t *testing.T) {
-	t.Setenv("JAVA_TOOL_OPTIONS", os.Getenv("JAVA_TOOL_OPTIONS")+" -XX:TieredStopAtLevel=1") // starts sooner
-	run(t, "java", "Tests run: 1, Failures: 0, Errors: 0, Skipped: 0", foreign.Maven(t), "-B", "test")
+func TestPython(t *testing.T) {
+	p := newProject(t, packages(t, "python"), "python")
+	p.run(`python3 -m venv env && env/bin/pip install -r requirements.txt && env/bin/pip install --no-index -f "$DIST" understudy`)
+	p.run("pytest", "1 passed")
+	p.run("understudy version", "understudy version")
+
+	p.add("testdata/python", ".")
+	harness.WriteFile(t, p.folder, "test_manual.py", fromManual(t, "python"))
+	p.run("pytest -W error test_package.py test_manual.py")
+	p.fail("pytest failing.py", "1 failed", logOfKill)
+	p.kill("python waiting.py")
+
+	p.run(`pip install --force-reinstall "$DIST"/*-any.whl`)
+	p.fail("pytest test_transaction.py", elsewhere)
 }
 
 func TestNode(t *testing.T) {
-	var manifest struct{ DevDependencies map[string]string }
-	if err := json.Unmarshal([]byte(harness.ReadFile(t, examples+"/node/package.json")), &manifest); err != nil {
-		t.Fatal(err)
-	}
-	installed := foreign.Node(t, "kafkajs@"+manifest.DevDependencies["kafkajs"])
-	t.Setenv("NODE_PATH", filepath.Join(installed, "node_modules"))
-	run(t, "node", "pass 1", "npm", "test")
+	p := newProject(t, packages(t, "node"), "node")
+	p.run(`npm install
+		npm install --offline --save-optional "$DIST"/understudy-$V-npm-*.tgz
+		npm install --offline --save-dev "$DIST"/understudy-$V-npm.tgz`)
+	p.run("npm test", "pass 1")
+	p.run("npx --offline understudy version", "understudy version")
+
+	p.add("testdata/node", ".")
+	harness.WriteFile(t, p.folder, "manual.mjs", fromManual(t, "js"))
+	p.run("npm install --save-dev jest@30.5.2 vitest@3.2.4 typescript@5.9.3 @types/node@20.19.25 && npm ci")
+	p.run("node --test package.mjs manual.mjs", "fail 0")
+	p.run("npx tsc --strict --noEmit --module node16 --target es2022 --types node --allowJs --checkJs package.mjs manual.mjs")
+	p.fail("node --test failing.mjs", "pass 1", "fail 1", logOfKill)
+	p.fail("npx jest --env understudy/jest failing.jest", "1 failed, 1 passed", logOfKill)
+	p.fail("npx vitest run failing.vitest", "1 failed | 1 passed", logOfKill)
+	p.kill("node waiting.mjs")
+
+	p.fail(`node -e 'Object.defineProperty(process, "platform", { value: "win32" }); require("understudy").start()'`, elsewhere)
 }
 
-// run runs a program in a copy of an example, and expects a text in its output.
-func run(t *testing.T, example, want, program string, args ...string) {
-	t.Helper()
-	t.Setenv("PATH", filepath.Dir(binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
-	command := exec.CommandContext(t.Context(), program, args...)
-	command.Dir = t.TempDir()
-	if err := os.CopyFS(command.Dir, os.DirFS(filepath.Join(examples, example))); err != nil {
-		t.Fatal(err)
-	}
-	if output, err := command.CombinedOutput(); err != nil || !strings.Contains(string(output), want) {
-		t.Fatalf("want %q: %v\n%s", want, err, output)
-	}
+func TestJava(t *testing.T) {
+	dist := packages(t, "java")
+	p := newProject(t, dist, "java")
+	p.run(`cd "$DIST"
+		install() { mvn -B -q install:install-file -DpomFile=understudy-$V.pom "$@"; }
+		install -Dfile=understudy-$V.jar
+		for jar in understudy-$V-*.jar; do
+			classifier=${jar#understudy-$V-}
+			install -Dfile=$jar -Dclassifier=${classifier%.jar}
+		done`)
+	const test, passed = "mvn -B test -Dunderstudy.version=$V", "Tests run: 1, Failures: 0, Errors: 0, Skipped: 0"
+	p.run(test, passed)
+	newProject(t, dist, "spring").run(test, passed)
+
+	p.add("testdata/java", "src/test/java")
+	p.run(test+" -Dtest=PackageTest", "Failures: 0, Errors: 0, Skipped: 0")
+	p.fail(test+" -Dtest=Failing", "Failures: 1", logOfKill)
+	const waiting = ` -cp "target/test-classes:$DIST/*:$(find ~/.m2 -name 'junit-jupiter-api-5.11.4.jar' -o -name 'opentest4j-1.3.0.jar' | paste -sd:)" Waiting`
+	p.kill("java" + waiting)
+
+	p.fail("java '-Dos.name=Windows 11'"+waiting, elsewhere)
 }

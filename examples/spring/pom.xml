@@ -1,0 +1,50 @@
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <parent>
+    <groupId>org.springframework.boot</groupId>
+    <artifactId>spring-boot-starter-parent</artifactId>
+    <version>3.5.16</version>
+  </parent>
+  <groupId>example</groupId>
+  <artifactId>understudy-spring-example</artifactId>
+  <version>1</version>
+
+  <properties>
+    <understudy.version>0.2.0</understudy.version>
+  </properties>
+
+  <dependencies>
+    <dependency>
+      <groupId>understudy</groupId>
+      <artifactId>understudy</artifactId>
+      <version>${understudy.version}</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>understudy</groupId>
+      <artifactId>understudy</artifactId>
+      <version>${understudy.version}</version>
+      <classifier>${os.detected.classifier}</classifier>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.kafka</groupId>
+      <artifactId>spring-kafka</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-starter-test</artifactId>
+      <scope>test</scope>
+    </dependency>
+  </dependencies>
+
+  <build>
+    <extensions>
+      <extension>
+        <groupId>kr.motd.maven</groupId>
+        <artifactId>os-maven-plugin</artifactId>
+        <version>1.7.1</version>
+      </extension>
+    </extensions>
+  </build>
+</project>

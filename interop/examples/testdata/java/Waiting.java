@@ -1,0 +1,9 @@
+import understudy.Understudy;
+
+/** Runs a cluster until it is killed. */
+class Waiting {
+  public static void main(String[] arguments) throws InterruptedException {
+    System.out.println(new Understudy().start().bootstrapServers());
+    Thread.currentThread().join();
+  }
+}
