@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -137,12 +138,12 @@ func (f *provokedFault) report() ProvokedFault {
 }
 
 // addFaults connects a broker that is about to start with the faults.
-func (c *Cluster) addFaults(config *broker.Config) {
-	own := c.faults.waiting.Broker(int(config.ID))
+func (c *Cluster) addFaults(id int, config *broker.Config) {
+	own := c.faults.waiting.Broker(id)
 	if c.faults.brokers == nil {
 		c.faults.brokers = map[int]*faults.Broker{}
 	}
-	c.faults.brokers[int(config.ID)] = own
+	c.faults.brokers[id] = own
 	config.Faults, config.FS = own, own.Disk(vfs.OS())
 	dial := own.Dial(func(ctx context.Context, _, address string) (net.Conn, error) {
 		return c.member.Load().Dial(ctx, address)
@@ -154,7 +155,7 @@ func (c *Cluster) addFaults(config *broker.Config) {
 func (c *Cluster) bury(one *broker.Broker) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if id := int(one.ID()); c.brokers[id-1] == one && !c.killed[id] && !c.isStopping() {
+	if id := slices.Index(c.brokers, one) + 1; id > 0 && !c.killed[id] && !c.isStopping() {
 		c.killLocked(id)
 	}
 }

@@ -48,6 +48,15 @@ func heal(t *testing.T, cluster *Cluster) {
 	}
 }
 
+// A copied server.properties has an id. Faults count the brokers from 1 all the same.
+func TestFaultsWithAnotherBrokerID(t *testing.T) {
+	longtest.Slow(t)
+	cluster := start(t, Config{Data: t.TempDir(), Faults: true, Properties: map[string]string{"broker.id": "0"}})
+	provoke(t, cluster, Fault{Kind: Kill, Broker: 1})
+	provoke(t, cluster, Fault{Kind: Restart, Broker: 1})
+	produce(t, producer(t, cluster), "first")
+}
+
 // Whatever happens to the leader, the producer continues, and no record is lost or doubled.
 func TestProvokedFailuresOfLeaders(t *testing.T) {
 	longtest.Slow(t)

@@ -350,7 +350,7 @@ func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
 		DialZooKeeper: c.member.Load().Dial, Logger: c.config.Logger,
 	}
 	if c.config.Faults {
-		c.addFaults(&made)
+		c.addFaults(id, &made)
 	}
 	return made, nil
 }
