@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -111,7 +112,7 @@ func (f *fixture) handle(ctx context.Context, line []byte) (result any, err erro
 	return nil, fmt.Errorf("there is no request %.40q", verb)
 }
 
-// start returns the addresses of a new cluster that has the topics.
+// start returns the addresses of a new cluster that has the topics: those of each broker's first listener, and ZooKeeper's.
 func (f *fixture) start(ctx context.Context, options []byte) (map[string]string, error) {
 	config, topics, err := readFixtureOptions(options)
 	if err != nil {
@@ -132,7 +133,11 @@ func (f *fixture) start(ctx context.Context, options []byte) (map[string]string,
 		return nil, errors.Join(err, f.remove())
 	}
 	addThreads()
-	return map[string]string{"kafka": strings.Join(f.cluster.Kafka(), ","), "zookeeper": f.cluster.ZooKeeper()}, nil
+	var first []string // a client speaks the protocol of only one listener
+	for listeners := range slices.Chunk(f.cluster.Kafka(), len(f.cluster.Kafka())/config.Brokers) {
+		first = append(first, listeners[0])
+	}
+	return map[string]string{"kafka": strings.Join(first, ","), "zookeeper": f.cluster.ZooKeeper()}, nil
 }
 
 // remove ends the servers, and deletes their data. It kills the brokers, because nobody needs a handover.

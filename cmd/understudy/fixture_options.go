@@ -35,6 +35,11 @@ func readFixtureOptions(text []byte) (understudy.Config, []understudy.Topic, err
 	if err := config.CheckBrokerKeys(options.Settings); err != nil {
 		return understudy.Config{}, nil, err
 	}
+	for _, key := range []string{"broker.id", "node.id", "log.dir", "log.dirs", "zookeeper.connect"} {
+		if _, given := options.Settings[key]; given {
+			return understudy.Config{}, nil, fmt.Errorf("%s: a temporary cluster sets this key itself; remove it", key)
+		}
+	}
 	properties := fixtureDefaults(options.Brokers)
 	maps.Copy(properties, options.Settings)
 	var topics []understudy.Topic
@@ -47,17 +52,15 @@ func readFixtureOptions(text []byte) (understudy.Config, []understudy.Topic, err
 	return understudy.Config{Brokers: options.Brokers, Properties: properties, Faults: true}, topics, nil
 }
 
-// fixtureDefaults let writes continue after the kill of any one of several brokers.
+// fixtureDefaults let writes continue while a partition has a replica that runs.
 func fixtureDefaults(brokers int) map[string]string {
-	replicas := min(brokers, 3)
-	inSync := strconv.Itoa(max(replicas-1, 1))
+	replicas := strconv.Itoa(min(brokers, 3))
 	return map[string]string{
-		"default.replication.factor":    strconv.Itoa(replicas),
-		"min.insync.replicas":           inSync,
-		"transaction.state.log.min.isr": inSync,
+		"default.replication.factor":    replicas,
+		"transaction.state.log.min.isr": "1",
 		// Kafka's 50 partitions would double the time of a short test.
-		"offsets.topic.num.partitions":         strconv.Itoa(replicas),
-		"transaction.state.log.num.partitions": strconv.Itoa(replicas),
+		"offsets.topic.num.partitions":         replicas,
+		"transaction.state.log.num.partitions": replicas,
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -23,11 +24,11 @@ func converse(t *testing.T, exchanges [][2]string) {
 	answers, out := io.Pipe()
 	ended := make(chan error)
 	go func() { ended <- runFixture(t.Context(), in, out) }()
-	reader := bufio.NewReader(answers)
+	reader, ports := bufio.NewReader(answers), regexp.MustCompile(`(127.0.0.1:)\d+`)
 	for _, exchange := range exchanges {
 		_, err := fmt.Fprintln(requests, exchange[0])
 		must.NoError(t, err)
-		if answer, err := reader.ReadString('\n'); !strings.Contains(answer, exchange[1]) {
+		if answer, err := reader.ReadString('\n'); !strings.Contains(ports.ReplaceAllString(answer, "${1}PORT"), exchange[1]) {
 			t.Errorf("%s: want %s, got %s %v", exchange[0], exchange[1], answer, err)
 		}
 	}
@@ -47,9 +48,18 @@ func TestFixtureNamesMistakes(t *testing.T) {
 		{`start {"topics": "orders"}`, `topics cannot be this string`},
 		{`start {"topics": [{"name": "orders", "partition": 3}]}`, `unknown field \"partition\"`},
 		{`start {"settings": {"num.partition": 3}}`, `num.partition: no such key; did you mean num.partitions?`},
+		{`start {"settings": {"broker.id": 0}}`, `broker.id: a temporary cluster sets this key itself`},
 		{`start {"settings": {"num.partitions": null}}`, `the setting num.partitions needs a text`},
 		{`start {"settings": {"num.partitions": "many"}}`, `num.partitions`},
 	})
+}
+
+func TestFixtureNamesOneListener(t *testing.T) {
+	longtest.Slow(t)
+	converse(t, [][2]string{{
+		`start {"brokers": 2, "settings": {"listeners": "A://127.0.0.1:0,B://localhost:0", "listener.security.protocol.map": "A:PLAINTEXT,B:PLAINTEXT", "inter.broker.listener.name": "B"}}`,
+		`"kafka":"127.0.0.1:PORT,127.0.0.1:PORT"`,
+	}})
 }
 
 func TestFixtureReplacesAKilledLeader(t *testing.T) {

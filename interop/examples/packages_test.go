@@ -31,7 +31,7 @@ func TestPython(t *testing.T) {
 	p.add("testdata/python", ".")
 	harness.WriteFile(t, p.folder, "test_manual.py", fromManual(t, "python"))
 	p.run("pytest -W error test_package.py test_manual.py")
-	p.fail("pytest failing.py", "1 failed", logOfKill)
+	p.fail("pytest failing.py", "2 failed", logOfKill, "fault=stop-ensemble")
 	p.kill("python waiting.py")
 
 	p.run(`pip install --force-reinstall "$DIST"/*-any.whl`)
@@ -55,6 +55,7 @@ func TestNode(t *testing.T) {
 	p.fail("npx jest --env understudy/jest failing.jest", "1 failed, 1 passed", logOfKill)
 	p.fail("npx vitest run failing.vitest", "1 failed | 1 passed", logOfKill)
 	p.kill("node waiting.mjs")
+	p.kill("exec node runner.mjs")
 
 	p.fail(`node -e 'Object.defineProperty(process, "platform", { value: "win32" }); require("understudy").start()'`, elsewhere)
 }
@@ -74,8 +75,8 @@ func TestJava(t *testing.T) {
 	newProject(t, dist, "spring").run(test, passed)
 
 	p.add("testdata/java", "src/test/java")
-	p.run(test+" -Dtest=PackageTest", "Failures: 0, Errors: 0, Skipped: 0")
-	p.fail(test+" -Dtest=Failing", "Failures: 1", logOfKill)
+	p.run(test+" -Dtest='PackageTest,InheritedTest*'", "Tests run: 6, Failures: 0, Errors: 0, Skipped: 0")
+	p.fail(test+" -Dtest=Failing", "Failures: 2", logOfKill, "fault=stop-ensemble")
 	const waiting = ` -cp "target/test-classes:$DIST/*:$(find ~/.m2 -name 'junit-jupiter-api-5.11.4.jar' -o -name 'opentest4j-1.3.0.jar' | paste -sd:)" Waiting`
 	p.kill("java" + waiting)
 

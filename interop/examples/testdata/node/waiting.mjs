@@ -1,5 +1,6 @@
 // Runs a cluster until it is killed.
 import { start } from "understudy";
 
-console.log((await start()).bootstrapServers);
-setInterval(() => {}, 60_000);
+const kafka = await start();
+console.log(kafka.bootstrapServers);
+setInterval(() => kafka.faults().catch(() => process.exit()), 100);

@@ -25,9 +25,10 @@ def test_topics_are_replicated() -> None:
 
 
 @pytest.mark.understudy(brokers=3)
+@pytest.mark.understudy(topics=["orders"])
 def test_faults_until_heal(kafka: understudy.Cluster) -> None:
     assert kafka.provoke("kill", broker=2).broker == 2
-    kafka.provoke("delay", request="Produce", delay_ms=5, count=2)
+    kafka.provoke("delay", topic="orders", delay_ms=5, count=2)
     assert [(fault.fault, fault.done) for fault in kafka.faults()] == [("kill", 1), ("delay", 0)]
     kafka.heal()
     assert kafka.faults() == []
