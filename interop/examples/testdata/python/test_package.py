@@ -24,8 +24,16 @@ def test_topics_are_replicated() -> None:
     assert [len(partition.isrs) for partition in found["prices"].partitions.values()] == [2, 2, 2, 2]
 
 
-@pytest.mark.understudy(brokers=3)
-@pytest.mark.understudy(topics=["orders"])
+@pytest.mark.understudy(brokers=2, topics=["orders", "prices"], settings={"num.partitions": 3})
+@pytest.mark.understudy(topics=[understudy.Topic("prices", partitions=2)], settings={"default.replication.factor": 1})
+def test_marks_add_up(kafka: understudy.Cluster) -> None:
+    found = AdminClient({"bootstrap.servers": kafka.bootstrap_servers}).list_topics(timeout=60)
+    assert len(found.brokers) == 2
+    assert [len(partition.replicas) for partition in found.topics["orders"].partitions.values()] == [1, 1, 1]
+    assert len(found.topics["prices"].partitions) == 2
+
+
+@pytest.mark.understudy(brokers=3, topics=["orders"])
 def test_faults_until_heal(kafka: understudy.Cluster) -> None:
     assert kafka.provoke("kill", broker=2).broker == 2
     kafka.provoke("delay", topic="orders", delay_ms=5, count=2)
