@@ -444,3 +444,31 @@ func TestAVerdictFromBeforeTheSessionDeposesNoController(t *testing.T) {
 		t.Errorf("in the next one, it deposes %v", d.Useless)
 	}
 }
+
+// After a cut, each connection waits for its own retransmission, so the links return one by one.
+func TestTheEndOfAShortOutageDeposesNoBroker(t *testing.T) {
+	for _, last := range []string{"21 23 31 32", "21 31", "13 23 31 32"} {
+		for _, ticks := range []int{ticksPerTimeout, ticksPerTimeout + 1, settled} {
+			f := newFleet(t, 3)
+			for _, phase := range []struct {
+				cut   string
+				ticks int
+			}{{"12 13 21 23 31 32", ticks + 1}, {last, ticksPerTimeout - 1}, {"", settled}} {
+				f.cut = pairs(phase.cut)
+				for range phase.ticks {
+					f.expect(1)
+				}
+			}
+		}
+	}
+}
+
+func TestABrokerThatStaysSilentAfterAnOutageIsFound(t *testing.T) {
+	f := newFleet(t, 3)
+	f.cut = pairs("12 13 21 23 31 32")
+	f.expect(settled)
+	f.cut = around(3)
+	f.expect(ticksPerTimeout+2, 3)
+	f.cut = pairs("12 13 21 23 31 32")
+	f.expect(settled, 3) // a vote that was cast stays
+}

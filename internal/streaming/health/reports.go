@@ -20,9 +20,9 @@ func (m *Monitor) report(now time.Time, disk *Disk) {
 }
 
 // reportPeers votes against the near peers that are down. Of a far one it only reports the link, if no verdict explains it.
-// In a large cluster, a zone that is cut off has enough witnesses for a verdict. So a minority has no votes there.
+// Without the right to vote, it keeps the votes that it has cast, and only reports the links to other peers.
 func (m *Monitor) reportPeers(now time.Time) (reports []journal.Silence) {
-	votes := len(m.peers) <= WitnessesMax || 2*m.evidence.prompt >= len(m.peers)
+	votes := m.evidence.mayVote()
 	for i, p := range m.peers {
 		unexplained := (p.stalled || p.downFor >= ticksPerTimeout) && m.view.Verdict.Of(p.Epoch) == nil
 		concerned := p.downFor > 0 && (i < WitnessesMax || (p.reported && p.near) || (votes && (p.near || unexplained)))

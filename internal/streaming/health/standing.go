@@ -51,6 +51,7 @@ type evidence struct {
 	unstoredFor   int  // ticks in a row at which the ensemble lacked a report of this witness
 	cutOffFor     int  // ticks in a row without the ensemble and most peers
 	unopposedFor  int  // ticks in a row with the ensemble, without most peers, and without a report of this broker
+	recoveringFor int  // ticks for which it still casts no vote, because it has heard no peer
 	unlisted      bool // another broker's metadata lacks this one, so its session has ended
 
 	listedAt time.Time // the oldest of the near peers that answer; the time of the tick without any
@@ -90,6 +91,9 @@ func (m *Monitor) weigh(now time.Time) {
 	}
 	if e.hasEnsemble() && e.hearsFew() && !m.view.Reported(m.local.Epoch) {
 		e.unopposedFor = m.evidence.unopposedFor + 1
+	}
+	if e.recoveringFor = max(m.evidence.recoveringFor-1, 0); e.hearsNobody() {
+		e.recoveringFor = ticksPerTimeout
 	}
 	if !e.hearsNobody() {
 		m.oneWayFor = 0
@@ -174,6 +178,16 @@ func (e *evidence) hasEnsemble() bool { return e.connected && e.unstoredFor < se
 func (e *evidence) hearsNobody() bool { return e.peers > 1 && e.silent == e.peers }
 
 func (e *evidence) hearsFew() bool { return e.peers > 1 && 2*e.silent > e.peers }
+
+// mayVote reports whether a silence is likely to be the peer's fault. If this broker hears no peer, its own network may have
+// failed. Its connections then return one by one, and votes against the late ones would depose healthy brokers. In a large
+// cluster, a zone that is cut off has enough witnesses for a verdict, so a minority has no votes there.
+func (e *evidence) mayVote() bool {
+	if e.peers > WitnessesMax && 2*e.prompt < e.peers {
+		return false
+	}
+	return e.peers <= 1 || (e.prompt > 0 && e.recoveringFor == 0)
+}
 
 // fitToControl reports whether this broker may take the controller's role. Unresponsive peers do not count against it:
 // if they are half of the cluster, no broker hears most of its peers.
