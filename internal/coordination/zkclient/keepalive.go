@@ -11,8 +11,9 @@ const (
 	pingsPerSilence = 3
 	pingsPerStall   = 2 // the same for answers which say that the server is stalled
 	// A server that is only slow must not drive the client from one to the next. So each move doubles the
-	// silence that the client accepts, until it has not moved for movesForgottenAfter.
-	movesForgottenAfter = 30 * time.Second
+	// silence that the client accepts. Each moveForgottenAfter without a move halves it again, so that
+	// separate failures do not add up.
+	moveForgottenAfter = 5 * time.Second
 )
 
 // silenceWatch finds a server that has stopped answering, or only answers that it is stalled. It counts its own
@@ -33,14 +34,15 @@ func (w *silenceWatch) limit(cfg *Config, l *link, session Session) time.Duratio
 	if cfg.SilenceTimeout <= 0 || l == nil || !l.alternatives {
 		return 0
 	}
-	if time.Duration(monotonic()-w.movedAt) > movesForgottenAfter {
-		w.moves = 0
-	}
 	if !session.FastExpiry { // Apache's server answers a ping only after the writes before it
 		return max(cfg.SilenceTimeout, session.Timeout/3)
 	}
 	distance := l.distance.Truncate(cfg.SilenceTimeout / 30) // none in a LAN, so that the pings keep the process's beat
-	return min(min(cfg.SilenceTimeout, session.Timeout)<<min(w.moves, 8)+2*distance, session.Timeout/2)
+	return min(min(cfg.SilenceTimeout, session.Timeout)<<min(w.recentMoves(), 8)+2*distance, session.Timeout/2)
+}
+
+func (w *silenceWatch) recentMoves() int {
+	return max(w.moves-int(time.Duration(monotonic()-w.movedAt)/moveForgottenAfter), 0)
 }
 
 // tick reports whether the client must leave the server.
@@ -63,7 +65,7 @@ func (w *silenceWatch) tick(l *link) bool {
 		return false
 	}
 	if !stalled { // a server that says so is not merely slow
-		w.moves, w.movedAt = w.moves+1, monotonic()
+		w.moves, w.movedAt = w.recentMoves()+1, monotonic()
 	}
 	w.missed = 0
 	return true

@@ -166,6 +166,13 @@ func TestSlowServersAreLeftLessAndLessOften(t *testing.T) {
 			t.Fatal("not left")
 		}
 	}
+	watch.moves = 2
+	for _, want := range []int64{600, 300, 300} {
+		watch.movedAt -= int64(moveForgottenAfter)
+		if got := watch.limit(config, &link{alternatives: true}, session); got.Milliseconds() != want {
+			t.Errorf("after a time without moves, the limit is %v, want %d ms", got, want)
+		}
+	}
 	if got := watch.limit(config, &link{}, session); got != 0 {
 		t.Errorf("without another server: %v", got)
 	}
@@ -233,6 +240,43 @@ func TestASecondSilentServerCostsLittle(t *testing.T) {
 	relay.frozen.Store(true)
 	if limit := <-limits; limit > time.Minute {
 		t.Errorf("the next server may take %v", limit)
+	}
+}
+
+// A frozen process still accepts connections. The servers that run turn the client away during their election.
+func TestAFrozenServerDoesNotHoldAHandshake(t *testing.T) {
+	longtest.Slow(t)
+	server := startServer(t)
+	first, frozen := startRelay(t, "127.0.0.1:0", server), startRelay(t, "127.0.0.1:0", server)
+	frozen.frozen.Store(true)
+	var dials atomic.Int32
+	attached := make(chan struct{})
+	c := connect(t, Config{
+		Servers: "a:1,b:1", SessionTimeout: 40 * time.Second, ConnectTimeout: time.Hour, SilenceTimeout: 60 * time.Millisecond, FastExpiry: true,
+		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+			to := server.addr
+			switch dials.Add(1) {
+			case 1:
+				to = first.Addr().String()
+			case 2, 4:
+				to = frozen.Addr().String()
+			case 3, 5:
+				return nil, io.EOF
+			case 6:
+				close(attached)
+			}
+			return new(net.Dialer).DialContext(ctx, "tcp", to)
+		},
+	})
+	session := c.Session().ID
+	first.frozen.Store(true)
+	select {
+	case <-attached:
+	case <-time.After(30 * time.Second):
+		t.Fatalf("the client still waits at connection %d", dials.Load())
+	}
+	if mustDo(t, c, Exists("/", false)); c.Session().ID != session {
+		t.Error("the session was lost")
 	}
 }
 

@@ -113,7 +113,8 @@ func (c *Client) pause(n int) bool {
 // immediately, because the owner cannot coordinate without a session.
 func (c *Client) attach() (*link, error) {
 	c.patience = 0
-	// Other servers may have fallen silent with the last one, as in a zone. So the first round waits only briefly for connections.
+	began := time.Now()
+	// Other servers may have fallen silent with the last one, as in a zone. So the first rounds wait only briefly for each.
 	if last := c.lastLink; last != nil && last.left.Load() && last.alternatives && c.cfg.SilenceTimeout > 0 {
 		c.haste = c.cfg.SilenceTimeout/2 + 4*last.distance
 	}
@@ -145,13 +146,19 @@ func (c *Client) attach() (*link, error) {
 				c.log.Warn("zookeeper server refused the connection; trying the others", "server", addr, "err", err)
 			}
 		}
+		c.absences.Add(1)
+		if c.haste > 0 && time.Since(began) < c.cfg.ConnectTimeout && c.Session().FastExpiry {
+			if !turnedAway { // the servers are slow, and not in an election
+				c.haste *= 2
+			}
+			continue // without a proof, which could wait at a frozen server
+		}
 		c.haste = 0
 		// A handshake waits for the ensemble's disks, so on slow ones it needs more time. But an ensemble that turns
 		// clients away has no quorum, and its silent servers must not hold the client when that returns.
 		if c.patience = min(2*c.patience+c.cfg.ConnectTimeout, patienceMax); turnedAway || unanswered <= len(c.servers)/2 {
 			c.patience = 0
 		}
-		c.absences.Add(1)
 		if l, err := c.prove(); l != nil || err != nil {
 			return l, err
 		}
@@ -241,6 +248,9 @@ func (c *Client) try(to target, alternatives bool, timeout time.Duration) (*link
 	}
 	// The handshake goes to the server, on to its leader, and on to the other members.
 	distance := time.Since(began)
+	if c.haste > 0 && c.Session().FastExpiry { // a frozen process accepts connections; Apache's servers may only be pausing
+		timeout = min(timeout, c.haste)
+	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout+3*distance+c.patience)
 	defer cancel()
 	// Closing interrupts the handshake on every kind of connection.
