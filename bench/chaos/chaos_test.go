@@ -7,6 +7,7 @@ import (
 	"understudy/bench/rig"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/tools/trial"
 )
 
 // TestSomeCells runs a few cells that need no privileges, to test the harness. The whole matrix is
@@ -43,6 +44,30 @@ func TestAWeekRunsEachCellOnce(t *testing.T) {
 	}
 	if _, err := choose([]string{"kill", "nonsense"}, nil); err == nil {
 		t.Error("an unknown row was accepted")
+	}
+}
+
+func TestOnlyRecordsThatWereCutFromEveryReplicaMayBeMissing(t *testing.T) {
+	cuts := []trial.Hole{{From: 70, To: 84}, {From: 77, To: 84}, {From: 72, To: 84}}
+	for _, c := range []struct {
+		role   string
+		hole   trial.Hole
+		lost   int
+		passes bool
+	}{
+		{"all", trial.Hole{From: 77, To: 84}, 7, true},
+		{"all", trial.Hole{From: 76, To: 83}, 7, false},
+		{"all", trial.Hole{From: 78, To: 85}, 7, false},
+		{"all", trial.Hole{Partition: 1, From: 77, To: 84}, 7, false},
+		{"all", trial.Hole{From: 77, To: 84}, 8, false},
+		{"leader", trial.Hole{From: 77, To: 84}, 0, false},
+	} {
+		cells, err := choose([]string{"cut-log"}, []string{c.role})
+		must.NoError(t, err)
+		audit := rig.Audit{Holes: trial.HolesError{c.hole}, Records: trial.Account{Acknowledged: 100, Lost: c.lost}, Commits: 1, Znodes: 1}
+		if err := (&stage{cell: cells[0], cuts: cuts}).judge(&audit); (err == nil) != c.passes {
+			t.Errorf("%+v: the verdict is %v", c, err)
+		}
 	}
 }
 

@@ -283,6 +283,7 @@ func damageFaults() (rows []*fault) {
 		cut.strike = func(_ context.Context, s *stage) error { return s.harm(k, truncate) }
 		switch k.name {
 		case "log":
+			cut.strike = func(_ context.Context, s *stage) error { return s.harm(k, cutLog) }
 			cut.losesRecords = "Every replica was truncated, so no copy is left of the records after the last cut"
 		case "wal":
 			cut.losesRecords = "A truncated log looks like one whose last write was torn, and here the logs of all members are truncated"

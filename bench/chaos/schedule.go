@@ -125,6 +125,9 @@ func (s *stage) judge(audit *rig.Audit) error {
 		}
 	}
 	if s.role.kind == both {
+		if len(s.cuts) > 0 {
+			s.judgeCuts(audit)
+		}
 		excuse(&audit.LostRecords, s.fault.losesRecords)
 		excuse(&audit.LostZnodes, s.fault.losesZnodes)
 	}

@@ -44,6 +44,8 @@ type stage struct {
 	logAt   map[string]int64
 	// damaged lists the changes to files, for the report.
 	damaged []damage
+	// cuts has the offsets that each victim has lost by cutLog.
+	cuts []trial.Hole
 	// endStrain ends the strain that lasts, and epochs are the leader epochs from before it.
 	endStrain func()
 	epochs    map[string]int32

@@ -18,6 +18,8 @@ type Audit struct {
 	Records         trial.Account // of the load, as a new consumer finds it
 	Commits, Znodes int           // how many were acknowledged
 
+	Holes trial.HolesError // offsets of the load that no record has
+
 	LostRecords []string // or committed offsets; or the consumer has seen records that were replaced later
 	LostZnodes  []string
 	Damage      []string // nothing excuses these
@@ -26,7 +28,11 @@ type Audit struct {
 
 // Err returns all findings, or nil.
 func (a *Audit) Err() error {
-	if all := slices.Concat(a.LostRecords, a.LostZnodes, a.Damage, a.Exits); len(all) > 0 {
+	all := slices.Concat(a.LostRecords, a.LostZnodes, a.Damage, a.Exits)
+	if len(a.Holes) > 0 {
+		all = append(all, "read back: "+a.Holes.Error())
+	}
+	if len(all) > 0 {
 		return errors.New(strings.Join(all, "; "))
 	}
 	return nil
@@ -77,6 +83,9 @@ func (a *Audit) finish(ctx context.Context, load *trial.Load) error {
 func (a *Audit) readBack(ctx context.Context, load *trial.Load) error {
 	load.Ledger().Forget()
 	_, err := load.ReadBack(ctx)
+	if errors.As(err, &a.Holes) {
+		err = nil
+	}
 	a.Records = load.Ledger().Account()
 	if a.Records.Doubled+a.Records.Reordered+a.Records.Corrupted > 0 {
 		a.Damage = append(a.Damage, "read back: "+describe(a.Records))

@@ -10,10 +10,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// Hole is a range of offsets without records. To is the first offset after it.
+type Hole struct {
+	Partition int32
+	From, To  int64
+}
+
+// HolesError says that ReadBack has reached the ends of the partitions, but has found holes.
+type HolesError []Hole
+
+func (e HolesError) Error() string {
+	return fmt.Sprintf("partition %d continues at offset %d after %d; holes in all: %d", e[0].Partition, e[0].To, e[0].From-1, len(e))
+}
+
 // ReadBack reads partitions again with a new client, from the first record to the end at the time
-// of the call, and adds the records to the ledger. Offsets must have no holes: the load's topic is
-// neither compacted nor transactional. Without partitions it reads all of them. It may be called
-// after Finish.
+// of the call, and adds the records to the ledger. The load's topic is neither compacted nor
+// transactional, so missing offsets are a HolesError. Without partitions it reads all of them. It may
+// be called after Finish.
 func (l *Load) ReadBack(ctx context.Context, partitions ...int32) (records int, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(l.bootstrap...), kgo.ClientID("trial-readback"),
 		kgo.RetryTimeout(l.config.RequestTimeout*5), kgo.RequestTimeoutOverhead(l.config.RequestTimeout),
@@ -38,6 +51,7 @@ func (l *Load) ReadBack(ctx context.Context, partitions ...int32) (records int, 
 	}
 	client.AddConsumePartitions(map[string]map[int32]kgo.Offset{l.config.Topic: from})
 	var complaint error // the last one, for the error message: the client retries by itself
+	var holes HolesError
 	for len(next) > 0 {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
@@ -49,7 +63,9 @@ func (l *Load) ReadBack(ctx context.Context, partitions ...int32) (records int, 
 			if !reading {
 				return
 			}
-			if record.Offset != expected && err == nil {
+			if record.Offset > expected {
+				holes = append(holes, Hole{record.Partition, expected, record.Offset})
+			} else if record.Offset < expected && err == nil {
 				err = fmt.Errorf("read %s back: partition %d continues at offset %d after %d", l.config.Topic, record.Partition, record.Offset, expected-1)
 			}
 			l.ledger.Read(numberOf(record), record.Value, record.Partition, record.Offset)
@@ -61,6 +77,9 @@ func (l *Load) ReadBack(ctx context.Context, partitions ...int32) (records int, 
 		if err != nil {
 			return records, err
 		}
+	}
+	if len(holes) > 0 {
+		return records, fmt.Errorf("read %s back: %w", l.config.Topic, holes)
 	}
 	return records, nil
 }
