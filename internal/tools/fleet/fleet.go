@@ -192,10 +192,23 @@ func (f *Fleet) configureBrokers(ports []int) error {
 	return nil
 }
 
+// copyRunning copies a server's directory. It begins again if the server renames or deletes a file meanwhile.
+func copyRunning(to, from string) (err error) {
+	for range 20 {
+		if err = os.CopyFS(to, os.DirFS(from)); !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		if err := os.RemoveAll(to); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
 // Clone copies a node's directory, while the node may be running, and returns the copy as a node
 // that is not part of the fleet. Its own ports are new, as on a machine with another address.
 func (f *Fleet) Clone(node *Node, dir string) (*Node, error) {
-	if err := os.CopyFS(dir, os.DirFS(node.dir)); err != nil {
+	if err := copyRunning(dir, node.dir); err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(node.config)
