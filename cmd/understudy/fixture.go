@@ -78,6 +78,7 @@ func runFixture(ctx context.Context, in io.Reader, out io.Writer) error {
 // fixture is a cluster in a temporary folder. Before the start, it has neither.
 type fixture struct {
 	cluster *understudy.Cluster
+	brokers int
 	folder  string
 }
 
@@ -124,7 +125,7 @@ func (f *fixture) start(ctx context.Context, options []byte) (map[string]string,
 	if f.folder, err = os.MkdirTemp("", "understudy-"); err != nil {
 		return nil, fmt.Errorf("cannot create a temporary folder: %w", err)
 	}
-	config.Data = f.folder
+	config.Data, f.brokers = f.folder, config.Brokers
 	f.cluster, err = understudy.Start(ctx, config)
 	for i := 0; err == nil && i < len(topics); i++ {
 		err = f.cluster.CreateTopic(ctx, topics[i])
@@ -140,17 +141,17 @@ func (f *fixture) start(ctx context.Context, options []byte) (map[string]string,
 	return map[string]string{"kafka": strings.Join(first, ","), "zookeeper": f.cluster.ZooKeeper()}, nil
 }
 
-// remove ends the servers, and deletes their data. It kills the brokers, because nobody needs a handover.
+// remove ends the servers, and deletes their data. It kills the brokers, because no broker is left to take their leaders.
 func (f *fixture) remove() error {
-	cluster, folder := f.cluster, f.folder
+	cluster, brokers, folder := f.cluster, f.brokers, f.folder
 	*f = fixture{}
 	if cluster != nil {
-		for id := len(cluster.Kafka()); id > 0; id-- { // the controller last
+		for id := brokers; id > 0; id-- { // the controller last
 			_ = cluster.KillBroker(id) // a fault may have killed it
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), stopGrace)
 		defer cancel()
-		_ = cluster.Stop(ctx) // it only matters that no file is written any more
+		_ = cluster.Stop(ctx) // after an error, too, the servers write no more files
 	}
 	return os.RemoveAll(folder)
 }
