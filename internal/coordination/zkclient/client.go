@@ -52,6 +52,7 @@ type Client struct {
 	// patience, watches and addresses belong to the goroutine run.
 	patience  time.Duration // added to the timeout of a handshake
 	haste     time.Duration // bounds the attempts to connect after a silence; 0: only ConnectTimeout does
+	hasteEnds time.Time
 	lastLink  *link
 	watches   watchSet
 	addresses addressBook

@@ -243,7 +243,21 @@ func TestASecondSilentServerCostsLittle(t *testing.T) {
 	}
 }
 
+// briefConn ends at the first request after the handshake.
+type briefConn struct {
+	net.Conn
+	writes atomic.Int32
+}
+
+func (c *briefConn) Write(data []byte) (int, error) {
+	if c.writes.Add(1) > 1 {
+		c.Close()
+	}
+	return c.Conn.Write(data)
+}
+
 // A frozen process still accepts connections. The servers that run turn the client away during their election.
+// The first new connection is lost at once.
 func TestAFrozenServerDoesNotHoldAHandshake(t *testing.T) {
 	longtest.Slow(t)
 	server := startServer(t)
@@ -254,18 +268,24 @@ func TestAFrozenServerDoesNotHoldAHandshake(t *testing.T) {
 	c := connect(t, Config{
 		Servers: "a:1,b:1", SessionTimeout: 40 * time.Second, ConnectTimeout: time.Hour, SilenceTimeout: 60 * time.Millisecond, FastExpiry: true,
 		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
-			to := server.addr
+			to, lost := server.addr, false
 			switch dials.Add(1) {
 			case 1:
 				to = first.Addr().String()
-			case 2, 4:
+			case 2, 4, 7:
 				to = frozen.Addr().String()
 			case 3, 5:
 				return nil, io.EOF
 			case 6:
+				lost = true
+			case 8:
 				close(attached)
 			}
-			return new(net.Dialer).DialContext(ctx, "tcp", to)
+			conn, err := new(net.Dialer).DialContext(ctx, "tcp", to)
+			if lost && err == nil {
+				conn = &briefConn{Conn: conn}
+			}
+			return conn, err
 		},
 	})
 	session := c.Session().ID

@@ -113,10 +113,13 @@ func (c *Client) pause(n int) bool {
 // immediately, because the owner cannot coordinate without a session.
 func (c *Client) attach() (*link, error) {
 	c.patience = 0
-	began := time.Now()
 	// Other servers may have fallen silent with the last one, as in a zone. So the first rounds wait only briefly for each.
 	if last := c.lastLink; last != nil && last.left.Load() && last.alternatives && c.cfg.SilenceTimeout > 0 {
-		c.haste = c.cfg.SilenceTimeout/2 + 4*last.distance
+		c.hasteEnds = time.Now().Add(c.cfg.ConnectTimeout)
+	}
+	// The haste outlasts a success: a handshake that was given up can still take the session from the new connection.
+	if time.Now().Before(c.hasteEnds) {
+		c.haste = c.cfg.SilenceTimeout/2 + 4*c.lastLink.distance
 	}
 	for rounds := 0; ; rounds++ {
 		if !c.pause(rounds) {
@@ -147,7 +150,7 @@ func (c *Client) attach() (*link, error) {
 			}
 		}
 		c.absences.Add(1)
-		if c.haste > 0 && time.Since(began) < c.cfg.ConnectTimeout && c.Session().FastExpiry {
+		if c.haste > 0 && unanswered > 0 && time.Now().Before(c.hasteEnds) && c.Session().FastExpiry {
 			if !turnedAway { // the servers are slow, and not in an election
 				c.haste *= 2
 			}
