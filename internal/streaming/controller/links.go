@@ -36,11 +36,18 @@ func (m *model) handicap(p *partition, id cluster.BrokerID) handicap {
 	return m.linkHandicap(p, id)
 }
 
-// cutFromOnlyFollower reports whether the ISR has two live members, which do not reach each other. The leader may then
-// have acknowledged acks=1 alone for long, without a controller to tell. So it waits for a controller with better links.
+// cutFromOnlyFollower reports whether just two members of the ISR could lead, and do not reach each other. The other one
+// may then lack much of what the leader has acknowledged with acks=1, without a controller to tell. So the leader waits for a
+// controller with better links.
 func (m *model) cutFromOnlyFollower(p *partition) bool {
-	live := filter(p.state.ISR, m.live)
-	return len(live) == 2 && m.health.Links.Cut(live[0], live[1])
+	electable := m.electable(p)
+	able := filter(p.state.ISR, func(id cluster.BrokerID) bool {
+		if id == p.state.Leader {
+			return m.live(id)
+		}
+		return electable(id) && !m.bounced(p, id)
+	})
+	return len(able) == 2 && m.health.Links.Cut(able[0], able[1])
 }
 
 func (m *model) linkHandicap(p *partition, id cluster.BrokerID) handicap {

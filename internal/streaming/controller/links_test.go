@@ -143,3 +143,20 @@ func TestALinkMovesNoLeaderToItsOnlyFollower(t *testing.T) {
 	w.step(both)
 	w.wantLeader("cut off from its follower, the controller", 1)
 }
+
+func TestAMemberThatCannotLeadIsNoSecondFollower(t *testing.T) {
+	for name, disable := range map[string]func(*world){
+		"restarted":    func(w *world) { w.unregister(3); w.returned(3) },
+		"without room": func(w *world) { w.newVerdict = journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), Full: true, Replicas: "t 0"}} },
+	} {
+		w := newFailingWorld(t, nil)
+		disable(w)
+		w.electedCore(2)
+		both := broken("12 21")
+		both.Verdict = w.newVerdict
+		w.step(both)
+		if got := w.state("t", 0); got.Leader != 1 {
+			t.Errorf("%s: %+v, want leader 1", name, got)
+		}
+	}
+}
