@@ -146,8 +146,10 @@ func TestALinkMovesNoLeaderToItsOnlyFollower(t *testing.T) {
 
 func TestAMemberThatCannotLeadIsNoSecondFollower(t *testing.T) {
 	for name, disable := range map[string]func(*world){
-		"restarted":    func(w *world) { w.unregister(3); w.returned(3) },
-		"without room": func(w *world) { w.newVerdict = journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), Full: true, Replicas: "t 0"}} },
+		"restarted": func(w *world) { w.unregister(3); w.returned(3) },
+		"without room": func(w *world) {
+			w.newVerdict = journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), Full: true, Replicas: "t 0"}}
+		},
 	} {
 		w := newFailingWorld(t, nil)
 		disable(w)
