@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/binary"
 	"fmt"
 	"io"
 	"math"
@@ -9,6 +8,7 @@ import (
 	"slices"
 
 	"understudy/bench/rig"
+	"understudy/internal/streaming/record"
 	"understudy/internal/tools/trial"
 )
 
@@ -19,23 +19,26 @@ func cutLog(s *stage, file *os.File, size int64) (string, error) {
 		return "", err
 	}
 	to := s.random.Int64N(size)
-	lost := offsetsAfter(segment, int(to))
+	lost, err := offsetsAfter(segment, int(to))
+	if err != nil {
+		return "", err
+	}
 	s.cuts = append(s.cuts, lost)
 	return fmt.Sprintf("cut from %d to %d bytes, without the offsets %d to %d", size, to, lost.From, lost.To-1), file.Truncate(to)
 }
 
 // offsetsAfter returns the offsets of the batches that do not end within the first bytes of a segment.
-func offsetsAfter(segment []byte, kept int) trial.Hole {
-	const lengthAt, lengthFrom, lastDeltaAt, header = 8, 12, 23, 61
-	lost := trial.Hole{Partition: damagedPartition, From: math.MaxInt64}
-	for at := 0; at+header <= len(segment); {
-		batch := segment[at:]
-		if at += lengthFrom + int(binary.BigEndian.Uint32(batch[lengthAt:])); at > kept {
-			first := int64(binary.BigEndian.Uint64(batch))
-			lost.From, lost.To = min(lost.From, first), first+int64(binary.BigEndian.Uint32(batch[lastDeltaAt:]))+1
+func offsetsAfter(segment []byte, kept int) (trial.Hole, error) {
+	lost, end := trial.Hole{Partition: damagedPartition, From: math.MaxInt64}, 0
+	for batch, err := range record.All(segment) {
+		if err != nil {
+			return lost, err
+		}
+		if end += len(batch); end > kept {
+			lost.From, lost.To = min(lost.From, int64(batch.BaseOffset())), int64(batch.NextOffset())
 		}
 	}
-	return lost
+	return lost, nil
 }
 
 // judgeCuts excuses only the records that were cut from every replica.
