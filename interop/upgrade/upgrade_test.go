@@ -73,16 +73,29 @@ func newSite(t *testing.T, version *fleet.Program) *site {
 		"rlmm.config.remote.log.metadata.topic.num.partitions": "1",
 	}})}
 	s.admin = kadm.NewClient(harness.Client(t, s.brokers(), kgo.MetadataMinAge(pace)))
-	harness.CreateTopics(t, s.admin, 1, 3, nil, "kept", "deleted", "debit", "credit")
-	harness.CreateTopics(t, s.admin, 1, 3, map[string]*string{"retention.ms": new("2000")}, "expired")
-	harness.CreateTopics(t, s.admin, 1, 3, map[string]*string{"cleanup.policy": new("compact")}, "table")
-	harness.CreateTopics(t, s.admin, 1, 3, map[string]*string{"remote.storage.enable": new("true"), "local.retention.ms": new("1000")}, "tiered")
+	harness.CreateTopics(t, s.admin, 1, 3, nil, "kept", "deleted", "debit", "credit", "expired", "table", "tiered")
+	s.configure("expired", kadm.AlterConfig{Name: "retention.ms", Value: new("2000")})
+	s.configure("table", kadm.AlterConfig{Name: "cleanup.policy", Value: new("compact")})
+	s.configure("tiered", kadm.AlterConfig{Name: "remote.storage.enable", Value: new("true")},
+		kadm.AlterConfig{Name: "local.retention.ms", Value: new("1000")})
 	s.load = startLoad(t, s.brokers())
 	s.settle()
 	return s
 }
 
 func (s *site) brokers() kgo.Opt { return kgo.SeedBrokers(s.Bootstrap()...) }
+
+// configure changes the settings of a topic. A broker of earlierCommit misses those of a topic's creation if its
+// coordinator lags.
+func (s *site) configure(topic string, settings ...kadm.AlterConfig) {
+	harness.Until(s.t, topic+" gets its settings", func() error {
+		answers, err := s.admin.AlterTopicConfigs(s.t.Context(), settings, topic)
+		if err != nil {
+			return err
+		}
+		return answers[0].Err
+	})
+}
 
 // roll replaces one server at a time, in the order of docs/upgrade.md.
 func (s *site) roll(to *fleet.Program, end func(*fleet.Node)) {
