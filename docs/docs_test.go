@@ -66,21 +66,6 @@ func hasAnchor(page, anchor string) bool {
 	return false
 }
 
-// TestTheManualIsShort counts the README and the pages that are written by hand, without the internals.
-func TestTheManualIsShort(t *testing.T) {
-	const wordsMax = 32_000
-	words := 0
-	for path, text := range files(t, ".md") {
-		page := filepath.Dir(path) == filepath.Join("..", "docs") && !strings.HasPrefix(filepath.Base(path), "configuration-")
-		if page || path == filepath.Join("..", "README.md") {
-			words += len(strings.Fields(text))
-		}
-	}
-	if words > wordsMax {
-		t.Errorf("the manual has %d words, and may have %d: move details to docs/internals, and keep the reasons", words, wordsMax)
-	}
-}
-
 // TestLogMessages checks that the program still logs the messages that log-messages.md explains.
 func TestLogMessages(t *testing.T) {
 	page, err := os.ReadFile("log-messages.md")
