@@ -319,6 +319,7 @@ func (l *loop) dispatch(m *pb.Message) {
 	switch {
 	case m.GetTo() == raft.LocalAppendThread:
 		l.election.voted(m.GetResponses())
+		l.disk.commits.arrived(m.GetEntries())
 		l.m.writer.put(m)
 	case m.GetTo() == raft.LocalApplyThread:
 		l.changes.committed(m.GetEntries())

@@ -52,7 +52,7 @@ func (l *loop) tellSilentMembers() {
 
 func (l *loop) noteStall() {
 	behind := false
-	if l.disk.ticks >= diskStalledTicks {
+	if l.disk.ticks >= diskStalledTicks && l.disk.outpaced() {
 		status := l.node.BasicStatus()
 		behind = status.GetCommit() > status.Applied
 	}

@@ -3,6 +3,7 @@ package ensemble
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"understudy/internal/coordination/znode"
 )
@@ -35,6 +36,28 @@ func TestSlowDisksEverywhereAreNoStall(t *testing.T) {
 	c.open(leader, 2)
 	if c.run(t, c.anyStalled) {
 		t.Error("a member is stalled")
+	}
+}
+
+// The leader's disk is the last one. The others need 0.8 s for a write.
+func TestTheLastOfSlowDisksIsAvoidedOnlyIfMuchSlower(t *testing.T) {
+	for lasts, want := range map[time.Duration]bool{1400 * time.Millisecond: false, 2 * time.Second: true} {
+		c := newSteppedCluster(t)
+		leader := c.awaitLeader(t)
+		c.hangs = map[znode.MemberID]bool{1: true, 2: true, 3: true}
+		c.open(leader, 1)
+		began, stalled := c.now, false
+		c.run(t, func() bool {
+			for id := range c.hangs {
+				c.hangs[id] = c.now.Sub(began) < 800*time.Millisecond
+			}
+			c.hangs[leader.config.ID] = c.now.Sub(began) < lasts
+			stalled = stalled || c.anyStalled()
+			return false
+		})
+		if replaced := c.leader() != leader; stalled != want || replaced != want {
+			t.Errorf("a write of %v: stalled: %v, replaced: %v", lasts, stalled, replaced)
+		}
 	}
 }
 
