@@ -90,8 +90,8 @@ type Config struct {
 	// Kafka.
 	SessionTimeout time.Duration
 	// ConnectTimeout bounds the connection to one server, and then its handshake, which gets more on a slow
-	// link. Default: the session timeout, or the time that Connect has if that is less, divided by the number of
-	// servers; at least one second, at most three.
+	// link or slow disks. Default: the session timeout, or the time that Connect has if that is less, divided by
+	// the number of servers; at least one second, at most three.
 	ConnectTimeout time.Duration
 	// MaxInFlight bounds the requests sent and not yet answered. Default 1000.
 	MaxInFlight int

@@ -49,11 +49,8 @@ type Client struct {
 	ended           chan struct{} // closed when run has returned
 	timeoutsChanged chan struct{} // a token means that the timeouts changed; for keepalive
 
-	// patience, watches and addresses belong to the goroutine run.
-	patience  time.Duration // added to the timeout of a handshake
-	haste     time.Duration // bounds the attempts to connect after a silence; 0: only ConnectTimeout does
-	hasteEnds time.Time
-	lastLink  *link
+	// history, watches and addresses belong to the goroutine run.
+	history   history
 	watches   watchSet
 	addresses addressBook
 	absences  atomic.Int64
@@ -72,7 +69,6 @@ type Client struct {
 		lastZxid jute.Zxid     // the highest in a reply; a server with an older state must refuse the client
 		changed  chan struct{} // closed and replaced at each change of state
 		doubt    *time.Timer   // runs while disconnected; when it ends, the session is doubtful
-		proof    time.Time     // prove does not ask before
 		refused  error         // why the last attempt to connect failed
 	}
 }
@@ -101,7 +97,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	if deadline, ok := ctx.Deadline(); ok && cfg.ConnectTimeout <= 0 { // one silent server must not use up all the time
 		c.maxWait = time.Until(deadline)
-		c.cfg.ConnectTimeout = c.attemptTimeout(len(c.servers))
+		c.cfg.ConnectTimeout = c.shareOfCallersTime(len(c.servers))
 	}
 	if cfg.SilenceTimeout > 0 && cfg.Dial == nil {
 		c.addresses.prepare(c.ctx, c.servers)
@@ -116,8 +112,8 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// attemptTimeout returns how long one of several addresses may take.
-func (c *Client) attemptTimeout(addresses int) time.Duration {
+// shareOfCallersTime returns how long one of several addresses may take.
+func (c *Client) shareOfCallersTime(addresses int) time.Duration {
 	if c.maxWait <= 0 {
 		return c.cfg.ConnectTimeout
 	}

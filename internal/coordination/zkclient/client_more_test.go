@@ -220,27 +220,12 @@ func TestOlderEnsemble(t *testing.T) {
 	}
 }
 
-// A slow ensemble can begin a new session in time, and then miss the deadline of the old one's handshake.
-func TestSlowEnsembleIsNotTakenForAnOlderOne(t *testing.T) {
-	longtest.Slow(t)
-	t.Parallel()
-	server := startServer(t)
-	var dials atomic.Int32
-	c := connect(t, Config{
-		Servers: "ensemble", ConnectTimeout: time.Minute,
-		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
-			if dials.Add(1) > 2 { // after the session and the probe
-				return nil, context.DeadlineExceeded
-			}
-			return new(net.Dialer).DialContext(ctx, "tcp", server.addr)
-		},
-	})
+// Servers also turn a client away during an election, or if they have too many connections.
+func TestAnEnsembleWithAllChangesIsNotTakenForAnOlderOne(t *testing.T) {
+	c := connect(t, Config{Servers: startServer(t).addr})
 	mustDo(t, c, CreateSequential("/n", nil))
-	c.mu.Lock()
-	c.mu.state = Doubtful
-	c.mu.Unlock()
-	if _, err := c.prove(); err != nil || dials.Load() < 3 {
-		t.Errorf("after %d connections: %v", dials.Load(), err)
+	if c.isAheadOfEnsemble(t.Context()) {
+		t.Error("the client is ahead of its own ensemble")
 	}
 }
 

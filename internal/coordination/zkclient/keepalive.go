@@ -10,39 +10,17 @@ const (
 	// pingsPerSilence is how many pings go unanswered before the client leaves a server.
 	pingsPerSilence = 3
 	pingsPerStall   = 2 // the same for answers which say that the server is stalled
-	// A server that is only slow must not drive the client from one to the next. So each move doubles the
-	// silence that the client accepts. Each moveForgottenAfter without a move halves it again, so that
-	// separate failures do not add up.
-	moveForgottenAfter = 5 * time.Second
 )
 
 // silenceWatch finds a server that has stopped answering, or only answers that it is stalled. It counts its own
 // ticks and not the time, so that a pause of this process does not look like the server's.
 type silenceWatch struct {
-	moves    int
-	movedAt  int64
 	link     *link
 	lastRecv int64 // of link, at the previous tick
 	missed   int   // ticks at which nothing had arrived
 
 	tryTLS func() *tlsTrial
 	trial  *tlsTrial
-}
-
-// limit returns the silence after which the client moves to another server; 0 if it does not.
-func (w *silenceWatch) limit(cfg *Config, l *link, session Session) time.Duration {
-	if cfg.SilenceTimeout <= 0 || l == nil || !l.alternatives {
-		return 0
-	}
-	if !session.FastExpiry { // Apache's server answers a ping only after the writes before it
-		return max(cfg.SilenceTimeout, session.Timeout/3)
-	}
-	distance := l.distance.Truncate(cfg.SilenceTimeout / 30) // none in a LAN, so that the pings keep the process's beat
-	return min(min(cfg.SilenceTimeout, session.Timeout)<<min(w.recentMoves(), 8)+2*distance, session.Timeout/2)
-}
-
-func (w *silenceWatch) recentMoves() int {
-	return max(w.moves-int(time.Duration(monotonic()-w.movedAt)/moveForgottenAfter), 0)
 }
 
 // tick reports whether the client must leave the server.
@@ -64,9 +42,7 @@ func (w *silenceWatch) tick(l *link) bool {
 	if w.missed < leaveAt || w.trial.shutsOut() {
 		return false
 	}
-	if !stalled { // a server that says so is not merely slow
-		w.moves, w.movedAt = w.recentMoves()+1, monotonic()
-	}
+	l.silent.Store(!stalled) // a server that says that it is stalled is not merely slow
 	w.missed = 0
 	return true
 }
@@ -91,7 +67,8 @@ func (c *Client) keepalive() {
 			timer.Reset(time.Second)
 			continue
 		}
-		limit, interval := watch.limit(&c.cfg, l, session), min(session.Timeout/12, time.Second)
+		limit := timeout(forPing, limits{silence: c.cfg.SilenceTimeout}, l.history, time.Now())
+		interval := min(session.Timeout/12, time.Second)
 		if limit > 0 {
 			interval = limit / pingsPerSilence
 		}

@@ -149,35 +149,6 @@ func TestEveryServerGetsAShareOfTheCallersTime(t *testing.T) {
 	}
 }
 
-func TestSlowServersAreLeftLessAndLessOften(t *testing.T) {
-	config, session := &Config{SilenceTimeout: 300 * time.Millisecond}, Session{Timeout: 6 * time.Second, FastExpiry: true}
-	watch := silenceWatch{tryTLS: new(Client).tryTLS}
-	for _, want := range []int64{300, 600, 1200, 2400, 3000, 3000} {
-		l := &link{alternatives: true}
-		if got := watch.limit(config, l, session); got.Milliseconds() != want {
-			t.Fatalf("limit %v, want %d ms", got, want)
-		}
-		for range pingsPerSilence {
-			if watch.tick(l) {
-				t.Fatal("left too early")
-			}
-		}
-		if !watch.tick(l) {
-			t.Fatal("not left")
-		}
-	}
-	watch.moves = 2
-	for _, want := range []int64{600, 300, 300} {
-		watch.movedAt -= int64(moveForgottenAfter)
-		if got := watch.limit(config, &link{alternatives: true}, session); got.Milliseconds() != want {
-			t.Errorf("after a time without moves, the limit is %v, want %d ms", got, want)
-		}
-	}
-	if got := watch.limit(config, &link{}, session); got != 0 {
-		t.Errorf("without another server: %v", got)
-	}
-}
-
 func TestLongerTimeoutIsReported(t *testing.T) {
 	s := startServer(t) // it grants a second at least
 	for asked, want := range map[time.Duration]bool{900 * time.Millisecond: true, 30 * time.Second: false} {
@@ -208,7 +179,7 @@ func TestASilentServerIsKeptWhileNoOtherTakesTLS(t *testing.T) {
 	defer c.cancel()
 	for _, shutOut := range []bool{false, true} {
 		expired.Store(shutOut)
-		watch, l, left := silenceWatch{}, &link{alternatives: true}, false
+		watch, l, left := silenceWatch{}, &link{}, false
 		watch.tryTLS = func() *tlsTrial {
 			trial := c.tryTLS()
 			for !trial.failed.Load() && !trial.worked.Load() {
@@ -222,81 +193,6 @@ func TestASilentServerIsKeptWhileNoOtherTakesTLS(t *testing.T) {
 		if left == shutOut {
 			t.Errorf("expired: %v, left: %v", shutOut, left)
 		}
-	}
-}
-
-func TestASecondSilentServerCostsLittle(t *testing.T) {
-	longtest.Slow(t)
-	relay, limits := startRelay(t, "127.0.0.1:0", startServer(t)), make(chan time.Duration, 1)
-	connect(t, Config{
-		Servers: "a:1,b:1", SessionTimeout: 40 * time.Second, ConnectTimeout: time.Hour, SilenceTimeout: 60 * time.Millisecond, FastExpiry: true,
-		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
-			if deadline, _ := ctx.Deadline(); relay.frozen.Swap(false) {
-				limits <- time.Until(deadline)
-			}
-			return new(net.Dialer).DialContext(ctx, "tcp", relay.Addr().String())
-		},
-	})
-	relay.frozen.Store(true)
-	if limit := <-limits; limit > time.Minute {
-		t.Errorf("the next server may take %v", limit)
-	}
-}
-
-// briefConn ends at the first request after the handshake.
-type briefConn struct {
-	net.Conn
-	writes atomic.Int32
-}
-
-func (c *briefConn) Write(data []byte) (int, error) {
-	if c.writes.Add(1) > 1 {
-		c.Close()
-	}
-	return c.Conn.Write(data)
-}
-
-// A frozen process still accepts connections. The servers that run turn the client away during their election.
-// The first new connection is lost at once.
-func TestAFrozenServerDoesNotHoldAHandshake(t *testing.T) {
-	longtest.Slow(t)
-	server := startServer(t)
-	first, frozen := startRelay(t, "127.0.0.1:0", server), startRelay(t, "127.0.0.1:0", server)
-	frozen.frozen.Store(true)
-	var dials atomic.Int32
-	attached := make(chan struct{})
-	c := connect(t, Config{
-		Servers: "a:1,b:1", SessionTimeout: 40 * time.Second, ConnectTimeout: time.Hour, SilenceTimeout: 60 * time.Millisecond, FastExpiry: true,
-		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
-			to, lost := server.addr, false
-			switch dials.Add(1) {
-			case 1:
-				to = first.Addr().String()
-			case 2, 4, 7:
-				to = frozen.Addr().String()
-			case 3, 5:
-				return nil, io.EOF
-			case 6:
-				lost = true
-			case 8:
-				close(attached)
-			}
-			conn, err := new(net.Dialer).DialContext(ctx, "tcp", to)
-			if lost && err == nil {
-				conn = &briefConn{Conn: conn}
-			}
-			return conn, err
-		},
-	})
-	session := c.Session().ID
-	first.frozen.Store(true)
-	select {
-	case <-attached:
-	case <-time.After(30 * time.Second):
-		t.Fatalf("the client still waits at connection %d", dials.Load())
-	}
-	if mustDo(t, c, Exists("/", false)); c.Session().ID != session {
-		t.Error("the session was lost")
 	}
 }
 
