@@ -59,6 +59,7 @@ func (b *Balancer) announce(ctx context.Context, moves []balance.Move) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(dirs)) {
 		request := &kmsg.AlterReplicaLogDirsRequest{Version: 2, Dirs: dirs[id]}
+		b.epoch.AddTo(&request.UnknownTags)
 		if _, err := b.Peers.Ask(ctx, cluster.BrokerID(id), request); err != nil {
 			b.Logger.Warn("balancing without a choice of log directories", "broker", id, "error", err)
 		}

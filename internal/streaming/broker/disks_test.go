@@ -46,6 +46,15 @@ func TestMoveBetweenLogDirs(t *testing.T) {
 		c.until(name, func() bool { return b.dynamic.Layers().Dynamic[name] == value })
 		b.applyRunning() // it may be about to
 	}
+	deposed := &kmsg.AlterReplicaLogDirsRequest{Dirs: []kmsg.AlterReplicaLogDirsRequestDir{
+		{Dir: first, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "t", Partitions: []int32{0}}}},
+	}}
+	cluster.ControllerEpoch(0).AddTo(&deposed.UnknownTags)
+	c.awaitAlive(1)
+	refusal, err := deposed.RequestWith(t.Context(), client.Broker(1))
+	if err != nil || refusal.Topics[0].Partitions[0].ErrorCode != kerr.StaleControllerEpoch.Code {
+		t.Errorf("the balancer of a deposed controller gets %+v, %v", refusal, err)
+	}
 	move("/nowhere", kerr.LogDirNotFound)
 	move(second, kerr.UnknownTopicOrPartition)
 	c.createTopic("t", 1, 1, nil)

@@ -47,6 +47,16 @@ const CallOffTimestamp = -1012
 // DrainID tells apart the drains of a partition, which can overlap.
 type DrainID uint64
 
+// NewDrainID returns the id of a controller's drain with a number.
+func NewDrainID(controller ControllerEpoch, number uint32) DrainID {
+	return DrainID(controller)<<32 | DrainID(number)
+}
+
+// Predates reports whether an earlier controller has asked for the drain.
+func (id DrainID) Predates(controller ControllerEpoch) bool {
+	return id != FinalDrain && ControllerEpoch(id>>32) < controller
+}
+
 // FinalDrain cannot be called off.
 const FinalDrain DrainID = 0
 
@@ -64,4 +74,22 @@ func DrainIn(tags *kmsg.Tags) DrainID {
 		return DrainID(binary.BigEndian.Uint64(value))
 	}
 	return FinalDrain
+}
+
+// SenderTag is a tagged field of a request that has no controller epoch of its own, and that the controller's broker
+// sends on its behalf. It has that epoch, in four bytes.
+const SenderTag = 10036
+
+// AddTo sets SenderTag.
+func (e ControllerEpoch) AddTo(tags *kmsg.Tags) {
+	tags.Set(SenderTag, binary.BigEndian.AppendUint32(nil, uint32(e)))
+}
+
+// SenderIn reads SenderTag.
+func SenderIn(tags *kmsg.Tags) (controller ControllerEpoch, found bool) {
+	value, _ := Tagged(tags, SenderTag)
+	if len(value) != 4 {
+		return 0, false
+	}
+	return ControllerEpoch(binary.BigEndian.Uint32(value)), true
 }

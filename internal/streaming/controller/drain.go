@@ -17,7 +17,7 @@ import (
 func (c *Controller) startDrain(drain *Drain, request *item) {
 	if drain.id == cluster.FinalDrain {
 		c.drains++
-		drain.id = cluster.DrainID(c.fence.Epoch)<<32 | cluster.DrainID(c.drains)
+		drain.id = cluster.NewDrainID(c.fence.Epoch, c.drains)
 	}
 	next := item{event: drain, epoch: c.fence.Epoch}
 	if drain.replies {

@@ -155,6 +155,9 @@ func (r *Replica) Drain(id cluster.DrainID, until Instant) (drained bool) {
 	return r.highWatermark >= r.lead.end || (!r.waiting.anyUpTo(r.lead.end) && r.copiedByISR() >= r.lead.end)
 }
 
+// LastDrain returns the drain that has asked last.
+func (r *Replica) LastDrain() cluster.DrainID { return r.lead.drain }
+
 // CallOff ends a drain. If another one has asked in the meantime, its election may still come, and its lease holds.
 func (r *Replica) CallOff(id cluster.DrainID) {
 	if id != cluster.FinalDrain && id == r.lead.drain {

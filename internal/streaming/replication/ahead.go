@@ -63,6 +63,9 @@ func (h *hosted) mayStayLocked(status *health.Status) bool {
 
 // drain answers cluster.DrainTimestamp.
 func (h *hosted) drain(id cluster.DrainID) error {
+	if id.Predates(h.m.control.newestController()) { // it can hold no election, and would not call the drain off
+		return kerr.StaleControllerEpoch
+	}
 	h.role.Lock() // no append is in progress below
 	defer h.role.Unlock()
 	h.mu.Lock()
@@ -94,10 +97,24 @@ func (m *Manager) CatchingUp(silence time.Duration) bool {
 func (h *hosted) callOff(id cluster.DrainID) {
 	effects := takeEffects()
 	h.mu.Lock()
+	h.callOffLocked(id, effects)
+	h.mu.Unlock()
+	effects.run()
+}
+
+// endEarlierDrain follows a request in which a controller names this broker as the leader. That controller has read
+// the partition's state after it has fenced the earlier ones, so none of their elections can still come.
+func (h *hosted) endEarlierDrain(controller cluster.ControllerEpoch, effects *effects) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if id := h.replica.LastDrain(); id.Predates(controller) {
+		h.callOffLocked(id, effects)
+	}
+}
+
+func (h *hosted) callOffLocked(id cluster.DrainID, effects *effects) {
 	h.replica.CallOff(id)
 	if !h.replica.Draining(h.m.now()) {
 		effects.released = h.replica.TakeRefused(effects.released)
 	}
-	h.mu.Unlock()
-	effects.run()
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,7 +17,8 @@ import (
 // run at a time: LeaderAndIsr, StopReplica, or the check of an UpdateMetadata.
 type controlRequests struct {
 	sync.Mutex
-	controllerEpoch cluster.ControllerEpoch // the highest seen; 0 when the process starts
+	// controllerEpoch is the highest seen; 0 when the process starts. It can be read without the lock.
+	controllerEpoch atomic.Int32
 	// unread are the partitions of earlier LeaderAndIsr requests whose topic's configuration could
 	// not be read; see retryUnread.
 	unread []*kmsg.LeaderAndISRRequest
@@ -36,11 +38,20 @@ func (c *controlRequests) checkLocked(brokerEpoch, own cluster.BrokerEpoch, cont
 	if brokerEpoch != cluster.UnknownBrokerEpoch && brokerEpoch < own {
 		return kerr.StaleBrokerEpoch
 	}
-	if controllerEpoch < c.controllerEpoch {
+	if controllerEpoch < c.newestController() {
 		return kerr.StaleControllerEpoch
 	}
-	c.controllerEpoch = controllerEpoch
+	c.controllerEpoch.Store(int32(controllerEpoch))
 	return nil
+}
+
+func (c *controlRequests) newestController() cluster.ControllerEpoch {
+	return cluster.ControllerEpoch(c.controllerEpoch.Load())
+}
+
+// IsDeposed reports whether this broker has had a request of a later controller.
+func (m *Manager) IsDeposed(controller cluster.ControllerEpoch) bool {
+	return controller < m.control.newestController()
 }
 
 // LeaderAndISR carries out the controller's request. The caller passes requests on in the order of

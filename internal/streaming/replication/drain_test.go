@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
@@ -36,13 +38,13 @@ func TestAHandoverDoublesNothingWithAcksAll(t *testing.T) {
 	c.elect(t0, 1, ids(1, 2), 1)
 	h := c.brokers[1].manager.partitions.get(t0)
 	waiting := c.produce(1, t0, AcksAll, "before")
-	if h.drain(1) == nil {
+	if h.drain(currentDrain) == nil {
 		t.Fatal("drained while a producer waits for the follower")
 	}
 	refused := c.produce(1, t0, AcksAll, "during")
 	c.tell(2, t0)
 	must.NoError(t, c.await(waiting).Err)
-	must.NoError(t, h.drain(1))
+	must.NoError(t, h.drain(currentDrain))
 	c.elect(t0, 2, ids(1, 2))
 	if got := c.await(refused); !errors.Is(got.Err, errNotLeader) || !slices.Equal(c.values(2, t0), []string{"before"}) {
 		t.Errorf("got %+v, and the next leader has %q", got, c.values(2, t0))
@@ -55,7 +57,7 @@ func produceNextToADrain(t *testing.T) (*testCluster, <-chan []AppendResult) {
 	c.elect(t0, 1, ids(1, 2), 1)
 	c.elect(t1, 1, ids(1, 2), 1)
 	m := c.brokers[1].manager
-	must.NoError(t, m.partitions.get(t1).drain(1))
+	must.NoError(t, m.partitions.get(t1).drain(currentDrain))
 	done := make(chan []AppendResult, 1)
 	m.Append(AppendRequest{
 		Parts: []AppendPart{{TP: t0, Records: batchOf("stored")}, {TP: t1, Records: batchOf("refused")}},
@@ -112,11 +114,11 @@ func TestADrainThatIsCalledOffHoldsNoProducer(t *testing.T) {
 	c.elect(t0, 1, ids(1, 2), 1)
 	h := c.brokers[1].manager.partitions.get(t0)
 	waiting := c.produce(1, t0, AcksAll, "before")
-	if h.drain(1) == nil {
+	if h.drain(currentDrain) == nil {
 		t.Fatal("drained while a producer waits for the follower")
 	}
 	refused := c.produce(1, t0, AcksAll, "during")
-	h.callOff(1)
+	h.callOff(currentDrain)
 	h.mu.Lock()
 	held := h.replica.Waiting()
 	h.mu.Unlock()
@@ -130,4 +132,35 @@ func TestADrainThatIsCalledOffHoldsNoProducer(t *testing.T) {
 	if got := c.values(1, t0); !slices.Equal(got, []string{"before", "after"}) {
 		t.Errorf("the log has %q", got)
 	}
+}
+
+// currentDrain is one of the test cluster's controller.
+var currentDrain = cluster.NewDrainID(1, 1)
+
+func TestADeposedControllerHoldsNoProducer(t *testing.T) {
+	c := newTestCluster(t, 2, unhurried)
+	c.elect(t0, 1, ids(1, 2), 1, 2)
+	b := c.brokers[1]
+	h := b.manager.partitions.get(t0)
+	draining := func() bool {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return h.replica.Draining(h.m.now())
+	}
+	must.NoError(t, h.drain(currentDrain))
+	request := c.leaderAndISR(b.epoch, t0)
+	b.manager.LeaderAndISR(request)
+	if !draining() {
+		t.Fatal("a request of the same controller has ended its drain")
+	}
+	request.ControllerEpoch++
+	b.manager.LeaderAndISR(request)
+	if draining() {
+		t.Error("the drain has outlasted its controller")
+	}
+	err := h.drain(currentDrain)
+	if !errors.Is(err, kerr.StaleControllerEpoch) || draining() {
+		t.Errorf("the deposed controller gets %v, and the leader drains: %v", err, draining())
+	}
+	must.NoError(t, c.await(c.produce(1, t0, AcksAll, "after")).Err)
 }

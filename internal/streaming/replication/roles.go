@@ -177,6 +177,7 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 	if next.host != nil && next.assignment.Leader == m.config.Self && next.assignment.LeaderEpoch >= current &&
 		(err == nil || errors.Is(err, kerr.StaleControllerEpoch)) {
 		m.right.confirmByController(next.host, w.brokerEpoch, next.assignment.LeaderEpoch)
+		next.host.endEarlierDrain(cluster.ControllerEpoch(w.request.ControllerEpoch), w.effects)
 	}
 	switch decision {
 	case partition.Refuse:

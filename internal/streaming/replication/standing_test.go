@@ -216,7 +216,7 @@ func TestADrainingLeaderRefusesWhenTheNextOneIsKnown(t *testing.T) {
 	c.elect(t0, 1, ids(1, 2, 3))
 	c.mustProduce(1, t0, "a")
 	h := c.brokers[1].manager.partitions.get(t0)
-	if err := h.drain(1); err != nil {
+	if err := h.drain(currentDrain); err != nil {
 		t.Fatal(err)
 	}
 	refused := c.produce(1, t0, AcksLeader, "b")
@@ -234,7 +234,7 @@ func TestADrainWithoutAnElectionAcknowledgesNothingThatItRefused(t *testing.T) {
 	longtest.Slow(t)
 	c := newTestCluster(t, 3, nil)
 	c.elect(t0, 1, ids(1, 2, 3))
-	if err := c.brokers[1].manager.partitions.get(t0).drain(1); err != nil {
+	if err := c.brokers[1].manager.partitions.get(t0).drain(currentDrain); err != nil {
 		t.Fatal(err)
 	}
 	if got := c.await(c.produce(1, t0, AcksLeader, "a")); !errors.Is(got.Err, errNotLeader) {

@@ -35,6 +35,9 @@ func (h *partitionHandlers) handleAlterReplicaLogDirs(request *wire.Request) {
 		}
 	}
 	denied := h.may(request, access.Alter, access.Cluster)
+	if controller, found := cluster.SenderIn(&body.UnknownTags); found && denied == nil && h.replicas.IsDeposed(controller) {
+		denied = kerr.StaleControllerEpoch // the balancer's move will not begin
+	}
 	go func() { // it makes folders
 		response, places := respond[*kmsg.AlterReplicaLogDirsResponse](request), map[string]int{}
 		for _, tp := range asked {
