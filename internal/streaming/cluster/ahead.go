@@ -44,6 +44,10 @@ const (
 // CallOffTimestamp ends a drain before its lease does, because its election will not be held.
 const CallOffTimestamp = -1012
 
+// FlushTimestamp is a timestamp of ListOffsets with which the controller prepares the deletion of a replica. Any other
+// replica answers it, when it has fsynced the records that it had.
+const FlushTimestamp = -1013
+
 // DrainID tells apart the drains of a partition, which can overlap.
 type DrainID uint64
 

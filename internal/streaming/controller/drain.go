@@ -10,6 +10,7 @@ import (
 
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/wire"
 )
 
@@ -49,7 +50,10 @@ func (c *Controller) drainAll(ctx context.Context, drain *Drain, term cluster.Co
 	defer cancel()
 	// Leaders that are ahead can take seconds. Until they are ready, the other partitions take records.
 	c.drain(ctx, drain, term, func(leader *drainedLeader) []*partition { return leader.ahead })
-	c.drain(ctx, drain, term, func(leader *drainedLeader) []*partition { return leader.all })
+	unflushed := c.flush(ctx, drain.flushes)
+	c.drain(ctx, drain, term, func(leader *drainedLeader) []*partition {
+		return filterPartitions(leader.all, func(p *partition) bool { return !unflushed[p] })
+	})
 }
 
 // awaitEnsemble lets producers continue while no election can be written. A leader that stops cannot wait for that.
@@ -107,7 +111,12 @@ func (c *Controller) callOff(ctx context.Context, off CallOff) {
 	}
 }
 
-// askToDrain has a connection of its own, so that it delays no LeaderAndIsr.
+// dial opens a connection next to the broker's channel, so that its requests delay no LeaderAndIsr.
+func (c *Controller) dial(ctx context.Context, broker *cluster.Broker) (peers.Connection, error) {
+	endpoint, _ := broker.Endpoint(c.config.Listener)
+	return c.config.Peers.Dial(ctx, endpoint, wire.ClientOptions{Broker: new(int32(broker.ID))})
+}
+
 func (c *Controller) askToDrain(
 	ctx context.Context, leader *drainedLeader, id cluster.DrainID, request *kmsg.ListOffsetsRequest,
 ) (_ confirmation, lags, fails bool) {
@@ -115,8 +124,7 @@ func (c *Controller) askToDrain(
 	ctx, cancel := c.runner.WithTimeout(ctx, drainAnswerMax)
 	defer cancel()
 	if leader.client == nil {
-		endpoint, _ := leader.broker.Endpoint(c.config.Listener)
-		client, err := c.config.Peers.Dial(ctx, endpoint, wire.ClientOptions{Broker: new(int32(leader.broker.ID))})
+		client, err := c.dial(ctx, &leader.broker)
 		if err != nil {
 			return leader.confirmed, false, true
 		}

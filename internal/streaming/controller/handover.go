@@ -33,6 +33,8 @@ type Drain struct {
 	id      cluster.DrainID // the same for all its rounds; set by the shell
 	leaders []*drainedLeader
 	earlier []*drainedLeader // of the rounds before
+	proof   *flushProof      // the same for all its rounds; see flush.go
+	flushes []*flushRequest
 	limit   time.Duration
 	replies bool // the reply to the request of the Step comes with that event
 	then    func()
@@ -74,8 +76,9 @@ func (m *model) mustDrain(p *partition, why intent) bool {
 	return write && next.Leader != leader
 }
 
-// afterDrain calls drain.then when the leaders are ready for an election: in a later step, or immediately if none has to drain.
-// Leaders and ISRs can change in that time. If another leader then has to drain, all drain again, within the same limit.
+// afterDrain calls drain.then when the leaders are ready for an election: in a later step, or immediately if
+// no broker has to drain or to flush. Leaders and ISRs can change in that time. If another leader then has to drain, all
+// drain again, within the same limit.
 func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) {
 	drained := map[*partition]cluster.BrokerID{}
 	byID := map[cluster.BrokerID]*drainedLeader{}
@@ -94,7 +97,8 @@ func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) 
 			leader.ahead = append(leader.ahead, p)
 		}
 	}
-	if len(drain.leaders) == 0 {
+	drain.flushes = s.flushRequests(drain.proof)
+	if len(drain.leaders)+len(drain.flushes) == 0 {
 		drain.then()
 		return
 	}
@@ -103,19 +107,23 @@ func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) 
 		return s.mustDrain(p, why) && (!listed || leader != p.state.Leader)
 	}
 	deadline, elect := s.now.Add(drain.limit), drain.then
-	drain.leased = why != usual // a leader that stops takes no records again
+	drain.leased = why != usual && len(drain.leaders) > 0 // a leader that stops takes no records again
+	moves := func(p *partition) bool { return s.mustDrain(p, why) && len(s.unflushed(p, drain.proof)) == 0 }
 	drain.then = func() {
+		drain.proof.add(drain.flushes)
 		deadline := deadline.Add(drain.outage)
 		if s.now.Before(deadline) && slices.ContainsFunc(parts(), missed) {
 			earlier := slices.Concat(drain.earlier, drain.leaders)
-			s.afterDrain(parts, why, &Drain{id: drain.id, earlier: earlier, limit: deadline.Sub(s.now), replies: drain.replies, then: elect})
+			s.afterDrain(parts, why, &Drain{
+				id: drain.id, earlier: earlier, proof: drain.proof, limit: deadline.Sub(s.now), replies: drain.replies, then: elect,
+			})
 			return
 		}
 		if !s.now.Before(deadline) {
 			s.log(slog.LevelWarn, "followers have not caught up in time: the handover can lose records with acks=1", "partitions", len(drained))
 		}
 		if drain.leased {
-			s.callOff(drain, filterPartitions(parts(), func(p *partition) bool { return s.mustDrain(p, why) }))
+			s.callOff(drain, filterPartitions(parts(), moves))
 		}
 		elect()
 	}

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -136,4 +137,47 @@ func TestADrainWithoutAnElectionIsCalledOff(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Broker 4 has just copied the partition. Each step is that of a drain, so the test decides which brokers have flushed.
+func TestAReplicaIsDeletedOnlyWhenTheOthersHaveFlushed(t *testing.T) {
+	joined := func(t *testing.T, target ...int32) (*world, Event) {
+		w := newFailingWorld(t, nil)
+		w.returned(4)
+		w.returned(5)
+		w.step(brokersChanged{})
+		w.move(target...)
+		state := w.state("t", 0)
+		return w, alterRequest(w, 1, state.LeaderEpoch, state.PartitionEpoch, 1, 2, 3, 4)
+	}
+	t.Run("the move ends", func(t *testing.T) {
+		w, joins := joined(t, 1, 2, 4)
+		w.unflushed = map[cluster.BrokerID]int{4: 3}
+		w.step(joins)
+		var asked []cluster.BrokerID
+		for _, drain := range w.drains {
+			for _, request := range drain.flushes {
+				asked = append(asked, request.broker.ID)
+			}
+		}
+		if want := ids(1, 2, 4, 1, 2, 4, 1, 2, 4, 1, 2, 4); !slices.Equal(asked, want) {
+			t.Errorf("asked %v, want %v", asked, want)
+		}
+		if isr := w.state("t", 0).ISR; !slices.Equal(isr, ids(1, 2, 4)) {
+			t.Errorf("the ISR is %v", isr)
+		}
+	})
+	t.Run("the move is cancelled", func(t *testing.T) {
+		w, joins := joined(t, 4, 5)
+		w.step(joins)
+		w.unflushed = map[cluster.BrokerID]int{2: 1}
+		for _, want := range []int{4, 3} {
+			w.step(alterReassignments{&kmsg.AlterPartitionAssignmentsRequest{Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{
+				{Topic: "t", Partitions: make([]kmsg.AlterPartitionAssignmentsRequestTopicPartition, 1)},
+			}}})
+			if isr := w.state("t", 0).ISR; len(isr) != want {
+				t.Errorf("the ISR is %v, want %d members", isr, want)
+			}
+		}
+	})
 }

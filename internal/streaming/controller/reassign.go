@@ -20,7 +20,8 @@ import (
 // During a reassignment, the topic's znode lists the union of the old and the new replicas, and
 // which of them are being added or removed. The leader learns of the union in a new leader epoch.
 // When all target replicas are in sync (mayEnd has the exception), one of them becomes the leader if
-// none is. The removed replicas leave the ISR and are deleted. Then the znode lists only the target.
+// none is. They fsync their logs (flush.go), and the removed replicas leave the ISR and are deleted.
+// Then the znode lists only the target.
 type reassignments struct {
 	shared
 	states *stateWriter
@@ -30,7 +31,7 @@ type reassignments struct {
 	zkMoves map[cluster.TopicPartition][]cluster.BrokerID
 	// zkWritten is what this controller has last written to that znode.
 	zkWritten []byte
-	// draining has the moves that end when their leaders have drained.
+	// draining has the moves that end when their leaders have drained, and their replicas have flushed.
 	draining map[*partition]bool
 }
 
@@ -74,8 +75,8 @@ func (m move) dropsLeader() bool {
 	return m.p.known && m.p.state.Leader >= 0 && !slices.Contains(m.p.reassigned(m.target).Replicas, m.p.state.Leader)
 }
 
-// drainAndStart is start for moves that can drop a leader. It may call done in a later step. replies says that done answers
-// a request.
+// drainAndStart is start for moves that can drop an in-sync replica. It may call done in a later step. replies says that
+// done answers a request.
 func (r *reassignments) drainAndStart(moves []move, replies bool, done func()) {
 	dropping := func() (parts []*partition) {
 		for _, m := range moves {
@@ -85,9 +86,13 @@ func (r *reassignments) drainAndStart(moves []move, replies bool, done func()) {
 		}
 		return parts
 	}
-	r.afterDrain(dropping, withdrawn, &Drain{limit: drainMax, replies: replies, then: func() {
+	proof := proofForStart(moves)
+	r.afterDrain(dropping, withdrawn, &Drain{limit: drainMax, replies: replies, proof: proof, then: func() {
 		r.start(slices.DeleteFunc(moves, func(m move) bool {
 			err := r.recheck(m)
+			if unflushed := r.unflushed(m.p, proof); err == nil && len(unflushed) > 0 {
+				err = refusal.New(kerr.RequestTimedOut, "The brokers %v have not confirmed that %v is on their disks. Try again.", unflushed, m.p.tp)
+			}
 			if err != nil {
 				r.refuse(m, err)
 			}
@@ -246,25 +251,30 @@ func (r *reassignments) keepAssigned(p *partition) cluster.PartitionState {
 // errMoveWaits means that a partition's state has changed, so that its reassignment may not end after all.
 var errMoveWaits = errors.New("the in-sync replicas have changed")
 
-// complete ends the reassignments that may end. Those that remove the leader end in a later step.
+// complete ends the reassignments that may end. Those that remove a replica end in a later step.
 func (r *reassignments) complete(parts []*partition, done func()) {
+	proof := proofForEnd()
+	flushed := func(p *partition) bool { return len(r.unflushed(p, proof)) == 0 }
 	var now, later []*partition
 	for _, p := range parts {
 		switch {
 		case !r.mayEnd(p):
-		case !r.mustDrain(p, moved):
+		case !r.mustDrain(p, moved) && flushed(p):
 			now = append(now, p)
 		case !r.draining[p]:
-			later, r.draining[p] = append(later, p), true
+			r.draining[p] = true
+			later = append(later, p)
 		}
 	}
 	if len(later) > 0 {
+		proof.parts = later
 		left := func() []*partition { return filterPartitions(r.existing(later), r.mayEnd) }
-		r.afterDrain(left, moved, &Drain{limit: drainMax, then: func() {
+		r.afterDrain(left, moved, &Drain{limit: drainMax, proof: proof, then: func() {
 			for _, p := range later {
 				delete(r.draining, p)
 			}
-			r.end(left(), nothing)
+			waiting := slices.DeleteFunc(left(), flushed)
+			r.end(filterPartitions(left(), flushed), func() { r.complete(waiting, nothing) })
 		}})
 	}
 	r.end(now, done)
@@ -419,7 +429,8 @@ func (r *reassignments) read(then func()) {
 			moves = append(moves, move{p: p, target: target})
 		})
 		r.executeIgnoring(r.zkMoveWrites(), func() {
-			if !slices.ContainsFunc(moves, func(m move) bool { return m.dropsLeader() && r.mustDrain(m.p, withdrawn) }) {
+			drains := slices.ContainsFunc(moves, func(m move) bool { return m.dropsLeader() && r.mustDrain(m.p, withdrawn) })
+			if !drains && len(r.flushRequests(proofForStart(moves))) == 0 {
 				r.start(moves, then)
 				return
 			}

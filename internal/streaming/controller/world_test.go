@@ -34,6 +34,7 @@ type world struct {
 	sends      []Send
 	drains     []*Drain
 	callOffs   []CallOff
+	unflushed  map[cluster.BrokerID]int // how often a broker fails to flush
 	logs       []string
 	resign     error
 	before     func() // called once, before the next batch of operations
@@ -117,6 +118,13 @@ func (w *world) stepCore(core *Core, fence registry.Fence, event Event) []kmsg.R
 		}
 		if len(effects.Ops) == 0 {
 			for _, drain := range drains { // leaders are ready immediately
+				for _, request := range drain.flushes {
+					if w.unflushed[request.broker.ID] > 0 {
+						w.unflushed[request.broker.ID]--
+					} else {
+						request.failed = nil
+					}
+				}
 				replies = append(replies, w.stepCore(core, fence, drain)...)
 			}
 			return replies

@@ -3,7 +3,10 @@ package replication
 import (
 	"context"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 )
 
 // A topic with flush.messages=1 is durable: an acknowledgement with acks=all means that every
@@ -55,4 +58,20 @@ func (h *hosted) syncOnce(ctx context.Context) (more bool) {
 	}
 	h.syncing = h.durable.Load() && h.replica.IsLeader() && synced < h.log.EndOffset() && ctx.Err() == nil
 	return h.syncing
+}
+
+// flush answers cluster.FlushTimestamp, whatever the replica's role.
+func (m *Manager) flush(tp cluster.TopicPartition, mayWait bool) error {
+	h, err := m.usable(tp)
+	if err != nil {
+		return err
+	}
+	if !mayWait {
+		return commitlog.ErrWouldWait
+	}
+	err = h.watchSync(h.log.SyncTo)
+	if err != nil && h.log.Failed() == nil { // it has been truncated
+		return kerr.OffsetNotAvailable
+	}
+	return err
 }

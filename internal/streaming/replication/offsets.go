@@ -154,6 +154,8 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 		return failed(kerr.UnsupportedVersion)
 	case part.Timestamp == cluster.EpochBeginTimestamp:
 		return m.epochBegin(part.TP)
+	case part.Timestamp == cluster.FlushTimestamp:
+		return failed(m.flush(part.TP, mayWait))
 	case part.Timestamp == cluster.LossesTimestamp:
 		repairs, err := m.repairs(part.TP, mayWait)
 		none.Losses, none.Offset, none.Err = repairs.Losses, cluster.Offset(repairs.Rewrites), err

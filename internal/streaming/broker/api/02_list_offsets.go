@@ -31,7 +31,13 @@ const (
 // timestampVersions has the first version that supports each special timestamp.
 var timestampVersions = map[int64]int16{
 	latestTimestamp: 0, -2: 0, maxTimestamp: 7, earliestLocal: 8, latestTieredTimestamp: 9,
-	cluster.EpochBeginTimestamp: 7, cluster.DrainTimestamp: 7, cluster.CallOffTimestamp: 7, cluster.LossesTimestamp: 7,
+	cluster.EpochBeginTimestamp: 7, cluster.LossesTimestamp: 7,
+	cluster.DrainTimestamp: 7, cluster.CallOffTimestamp: 7, cluster.FlushTimestamp: 7,
+}
+
+// isOrder reports whether a timestamp makes a replica do something. Only brokers may send those.
+func isOrder(timestamp int64) bool {
+	return timestamp == cluster.DrainTimestamp || timestamp == cluster.CallOffTimestamp || timestamp == cluster.FlushTimestamp
 }
 
 func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
@@ -65,16 +71,16 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 				part.BySegments, part.MaxOffsets = true, int(partition.MaxNumOffsets)
 			}
 			since, known := timestampVersions[partition.Timestamp]
-			drains := partition.Timestamp == cluster.DrainTimestamp || partition.Timestamp == cluster.CallOffTimestamp
+			order := isOrder(partition.Timestamp)
 			switch {
 			case denied != nil:
 				refused[len(parts)] = denied
 			case times[part.TP] > 1 && request.Version > 0:
 				refused[len(parts)] = kerr.InvalidRequest
-			case partition.Timestamp < 0 && (!known || request.Version < since), drains && caller != replication.Broker:
+			case partition.Timestamp < 0 && (!known || request.Version < since), order && caller != replication.Broker:
 				refused[len(parts)] = kerr.UnsupportedVersion
 			}
-			if drains && refused[len(parts)] != nil { // refused parts are looked up, too
+			if order && refused[len(parts)] != nil { // refused parts are looked up, too
 				part.Timestamp = latestTimestamp
 			}
 			parts = append(parts, part)
