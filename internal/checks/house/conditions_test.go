@@ -10,7 +10,7 @@ import (
 
 // TestPlainConditions is for the packages in which a condition that is misread loses records.
 func TestPlainConditions(t *testing.T) {
-	for _, p := range list(t, streaming+"admission", streaming+"health", streaming+"partition", streaming+"replication", streaming+"commitlog/layout", controller) {
+	for _, p := range list(t, streaming+"admission", streaming+"health", streaming+"partition", streaming+"replication", streaming+"commitlog/layout", streaming+"inquiry", controller) {
 		for _, name := range p.GoFiles {
 			positions := token.NewFileSet()
 			file, err := parser.ParseFile(positions, filepath.Join(p.Dir, name), nil, 0)

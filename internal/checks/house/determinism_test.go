@@ -54,7 +54,7 @@ func TestDeterministicPackages(t *testing.T) {
 // left to the simulator, which compares two runs of a seed.
 const controller = streaming + "controller"
 
-var controllerShell = []string{"api.go", "candidate.go", "channel.go", "drain.go", "incumbent.go", "recorder.go", "shell.go", "unreachable.go"}
+var controllerShell = []string{"api.go", "candidate.go", "channel.go", "drain.go", "flush.go", "incumbent.go", "recorder.go", "shell.go", "unreachable.go"}
 
 func TestIndeterminateCodeIsFound(t *testing.T) {
 	from := newImporter(t, []string{"context", "math/rand/v2", "os", "time"})

@@ -71,7 +71,7 @@ var deterministic = []string{
 	streaming + "cluster", streaming + "record", streaming + "messageset", streaming + "partition", streaming + "journal", streaming + "health", streaming + "compaction", streaming + "acl", streaming + "statemachine", streaming + "txn/lifecycle",
 	streaming + "group/classic", streaming + "group/consumer", streaming + "group/offsets", streaming + "group/records",
 	streaming + "group/kafka4", streaming + "balance", streaming + "commitlog/producers", streaming + "tiering/catalog", streaming + "standby/plan",
-	streaming + "admission", streaming + "commitlog/layout",
+	streaming + "admission", streaming + "commitlog/layout", streaming + "inquiry",
 }
 
 var impure = []string{"net", "os", "crypto/rand", "math/rand", "math/rand/v2", "os/exec", "syscall", "time/tzdata", "log/slog"}
