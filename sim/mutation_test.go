@@ -15,6 +15,7 @@ const (
 	inAdmission   = "internal/streaming/admission/"
 	inLog         = "internal/streaming/commitlog/"
 	inController  = "internal/streaming/controller/"
+	inInquiry     = "internal/streaming/inquiry/"
 	inGroup       = "internal/streaming/group/"
 	inHost        = "internal/streaming/statemachine/host/"
 	inTxn         = "internal/streaming/txn/"

@@ -12,7 +12,7 @@ import (
 var sequenceBugs = []mutant.Bug{
 	{
 		Name:    "an eligible replica proves nothing",
-		Edits:   when(inController+"outside_isr.go", "q.ends[id].offset >= list.MinEnd", "true"),
+		Edits:   when(inInquiry+"decide.go", "r.end() >= list.MinEnd", "true"),
 		Proves:  []string{"committed-lost"},
 		Because: "it may have lost its last second with its power",
 	},

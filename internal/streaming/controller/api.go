@@ -24,7 +24,7 @@ type Settings struct {
 	// MinISR returns min.insync.replicas of a topic without that setting. nil means 1.
 	MinISR func() int
 	// ReplicaWait is how long a partition waits for missing replicas after its whole ISR has restarted;
-	// 0 means 10 s. See inquiry.go.
+	// 0 means 10 s. See package inquiry.
 	ReplicaWait time.Duration
 	// WaitForAll removes that limit while a missing replica may have records that the others have lost.
 	WaitForAll bool

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/inquiry"
 	"understudy/internal/streaming/journal"
 )
 
@@ -33,8 +34,11 @@ func (e *electionRecords) note(p *partition, next *cluster.PartitionState, now t
 		From: p.state.Leader, To: next.Leader, Cause: cause, Rule: e.ruleOf(p, next), Drained: e.handsOver(p, next, now),
 		Replicas: make([]journal.Replica, len(p.assignment.Replicas)),
 	}
-	if decision.Rule == journal.Furthest && e.preservesISR(p, next.Leader) {
-		decision.Preserved = slices.Sorted(slices.Values(p.state.ISR))
+	if elected := p.electedByInquiry(next); elected != nil {
+		decision.Inquiry = elected.Rule.Name
+		if decision.Rule == journal.Furthest && elected.Preserved {
+			decision.Preserved = slices.Sorted(slices.Values(p.state.ISR))
+		}
 	}
 	for i, id := range p.assignment.Replicas {
 		decision.Replicas[i] = journal.Replica{Broker: id, Standing: e.standing(p, id)}
@@ -87,19 +91,28 @@ func (e *electionRecords) causeOf(p *partition, id cluster.BrokerID) journal.Cau
 	return journal.Preferred
 }
 
+// electedByInquiry returns the decision that has led to a partition's next state, or nil.
+func (p *partition) electedByInquiry(next *cluster.PartitionState) *inquiry.Decision {
+	if p.inquiry == nil || p.inquiry.elected == nil || p.inquiry.elected.Leader != next.Leader {
+		return nil
+	}
+	return p.inquiry.elected
+}
+
+var ruleOfLoss = map[inquiry.Loss]journal.Rule{
+	inquiry.NoLoss: journal.Furthest, inquiry.PossibleLoss: journal.Partial, inquiry.LikelyLoss: journal.Incomplete,
+}
+
 // ruleOf returns the rule by which the leader in next was chosen.
 func (e *electionRecords) ruleOf(p *partition, next *cluster.PartitionState) journal.Rule {
 	switch {
 	case next.Leader < 0:
 		return journal.NoRule
 	case p.inquiry != nil && e.onlySuspects(p):
-		if e.incomplete(p, next.Leader, &p.state) {
-			return journal.Incomplete
+		if elected := p.electedByInquiry(next); elected != nil {
+			return ruleOfLoss[elected.Loss]
 		}
-		if len(e.unheard(p, p.state.ISR)) > 0 {
-			return journal.Partial
-		}
-		return journal.Furthest
+		return journal.Incomplete // an operator has elected a replica that had not answered
 	case !slices.Contains(p.state.ISR, next.Leader):
 		return journal.Unclean
 	}

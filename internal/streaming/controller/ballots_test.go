@@ -5,9 +5,11 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
@@ -131,5 +133,27 @@ func TestElectionsAreExplained(t *testing.T) {
 				t.Errorf("the ISR has shrunk %v, want %v", got, shrinks)
 			}
 		})
+	}
+}
+
+func TestExplainNamesTheRuleOfAnInquiry(t *testing.T) {
+	w := newStoppedWorld(t, ids(1, 2, 3))
+	w.electedCore(9)
+	failed := journal.Wave{Sequence: 1, At: w.now, Changes: journal.Group(w.core.Elections())}
+	for _, id := range ids(1, 2, 3) {
+		w.returned(id)
+	}
+	w.step(brokersChanged{})
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 60}, 2: {epoch: 4, offset: 70}, 3: {epoch: 4, offset: 80}}, nil)
+	stored := journal.Wave{Sequence: 2, At: w.now, Changes: journal.Group(w.core.Elections())}
+	wave, err := journal.DecodeWave(stored.Encode(), 100)
+	must.NoError(t, err)
+	state := journal.State{Partition: cluster.TopicPartition{Topic: "t"}, Replicas: ids(1, 2, 3), PartitionState: w.state("t", 0)}
+	overview := journal.Overview{At: w.now, Brokers: []cluster.Broker{{ID: 3}}, Waves: []journal.Wave{failed, wave}, States: []journal.State{state}}
+	const want = "the wait ended by the rule all-back: all replicas were back, and an in-sync one knew of no loss"
+	for _, text := range []string{overview.Explain(overview.States, time.Time{}), overview.ExplainLast()} {
+		if !strings.Contains(text, want) {
+			t.Errorf("want %q in:\n%s", want, text)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/inquiry"
 	"understudy/internal/streaming/registry"
 )
 
@@ -167,8 +168,8 @@ func (m *membership) onDied(id cluster.BrokerID, epoch cluster.BrokerEpoch) {
 		return
 	}
 	topics := topicsOf(replicated)
-	m.elections.readRules(topics, func(rules map[*topic]topicRules) {
-		if !slices.ContainsFunc(topics, func(t *topic) bool { return rules[t].unclean }) {
+	m.elections.readRules(topics, func(rules map[*topic]inquiry.Topic) {
+		if !slices.ContainsFunc(topics, func(t *topic) bool { return rules[t].Unclean }) {
 			m.effects.Dead = append(m.effects.Dead, id)
 		}
 	})

@@ -138,7 +138,7 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 // different records would look the same. So the clock varies the distance.
 //
 // The gap also tells a replica that returns later to keep what it truncates (cluster.LeaderEpoch.FollowsGap).
-// clearance.go has the exception.
+// inquiry.Decision.Uncommitted has the exception.
 func (w *stateWriter) gap(p *partition, next *cluster.PartitionState) cluster.LeaderEpoch {
 	leader := w.brokers[next.Leader]
 	if leader == nil || !leader.Ours || !next.LeaderEpoch.Plausible() {

@@ -32,13 +32,3 @@ func (e *electionRecords) handsOver(p *partition, next *cluster.PartitionState, 
 		return leader.broker.ID == p.state.Leader && leader.confirmed.drained[p.tp] && now.Before(leader.confirmed.until)
 	})
 }
-
-// preservesISR is the proof for journal.Decision.Preserved, for a leader that an inquiry has chosen.
-func (e *electionRecords) preservesISR(p *partition, leader cluster.BrokerID) bool {
-	doubtful := func(id cluster.BrokerID) bool {
-		end := p.inquiry.ends[id]
-		return !end.cleanStop || end.lost || !p.inquiry.ends[leader].continues(end)
-	}
-	restored := e.epochFloor() > 0 || p.state.LeaderEpoch.Behind(e.standbyFloor)
-	return !restored && !slices.ContainsFunc(p.state.ISR, doubtful)
-}

@@ -36,24 +36,3 @@ func TestOnlyAConfirmedDrainIsRecorded(t *testing.T) {
 		}
 	}
 }
-
-func TestOnlyAnOrderlyStopPreservesTheISR(t *testing.T) {
-	elected := logEnd{epoch: 2, offset: 105, cleanStop: true, tail: cluster.LogTail{Committed: 100, Epochs: []cluster.EpochStart{{Epoch: 2}}}}
-	for name, test := range map[string]struct {
-		member logEnd
-		want   bool
-	}{
-		"in order":      {logEnd{epoch: 2, offset: 100, cleanStop: true}, true},
-		"no answer":     {logEnd{}, false},
-		"a crash":       {logEnd{epoch: 2, offset: 100}, false},
-		"a lost tail":   {logEnd{epoch: 2, offset: 100, cleanStop: true, lost: true}, false},
-		"an older copy": {logEnd{epoch: 2, offset: 90, cleanStop: true}, false},
-		"other records": {logEnd{epoch: 1, offset: 103, cleanStop: true}, false},
-	} {
-		p := &partition{state: cluster.PartitionState{ISR: ids(1, 2)}, inquiry: &inquiry{ends: map[cluster.BrokerID]logEnd{1: elected, 2: test.member}}}
-		records := electionRecords{model: &model{}}
-		if got := records.preservesISR(p, 1); got != test.want {
-			t.Errorf("%s: preserved is %v", name, got)
-		}
-	}
-}

@@ -119,6 +119,16 @@ func ledUncleanlyBy(state cluster.PartitionState, leader cluster.BrokerID) clust
 	return ledBy(state, leader)
 }
 
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
 func filter(list []cluster.BrokerID, keep func(cluster.BrokerID) bool) []cluster.BrokerID {
 	out := make([]cluster.BrokerID, 0, len(list))
 	for _, id := range list {

@@ -90,7 +90,7 @@ func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
 	if m.bounced(p, id) {
 		unknown = m.restarted(p, b) || m.mayBeRestored(p)
 	}
-	return unknown && (len(p.assignment.Replicas) > 1 || b.LacksRecords || m.hasUnassignedLog(p))
+	return unknown && (len(p.assignment.Replicas) > 1 || b.LacksRecords || m.hasStray(p))
 }
 
 // mayBeRestored reports whether a partition's state is older than a broker's report of a restore. A process
@@ -104,24 +104,12 @@ func (m *model) mayBeRestored(p *partition) bool {
 	return false
 }
 
-// hasUnassignedLog reports whether, after a restore, a broker that is no replica has records of a partition.
-func (m *model) hasUnassignedLog(p *partition) bool {
-	if m.epochFloor() == 0 {
-		return false
-	}
-	for id, b := range m.brokers {
-		if !p.has(id) && slices.ContainsFunc(b.UnassignedLogs, p.owns) {
-			return true
-		}
-	}
-	return false
-}
+// hasStray reports whether, after a restore, a broker that is no replica has records of a partition.
+func (m *model) hasStray(p *partition) bool { return m.epochFloor() > 0 && len(m.strays(p)) > 0 }
 
 // restarted reports whether a broker's process is newer than a partition's state. A new session is no restart.
-func (m *model) restarted(p *partition, b *broker) bool { return startedAfter(&p.state, b) }
-
-func startedAfter(state *cluster.PartitionState, b *broker) bool {
-	return state.Predates(b.Epoch) && (b.FirstEpoch == 0 || state.Predates(b.FirstEpoch))
+func (m *model) restarted(p *partition, b *broker) bool {
+	return p.state.Predates(b.Epoch) && (b.FirstEpoch == 0 || p.state.Predates(b.FirstEpoch))
 }
 
 // electable returns a function that reports whether a replica can be elected: it is online, not

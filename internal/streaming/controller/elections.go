@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/inquiry"
 	"understudy/internal/streaming/registry"
 )
 
@@ -39,10 +40,10 @@ func (e *elections) adjust(parts []*partition, reason string, done func(electedF
 		}
 	}
 	electedFrom := map[cluster.BrokerID]int{}
-	e.readRules(topicsOf(filterPartitions(known, e.needsUnclean)), func(rules map[*topic]topicRules) {
+	e.readRules(topicsOf(filterPartitions(known, e.needsUnclean)), func(rules map[*topic]inquiry.Topic) {
 		decide := func(p *partition) (cluster.PartitionState, bool, error) {
 			why := usual
-			if rules[p.topic].unclean {
+			if rules[p.topic].Unclean {
 				why = unclean
 			}
 			next, write := e.place(p, why)
@@ -124,7 +125,7 @@ func (e *elections) initialise(parts []*partition, done func()) {
 		p.state = cluster.PartitionState{
 			Leader: replicas[0], LeaderEpoch: first[p.topic], ISR: replicas, ControllerEpoch: e.states.epoch, AsOf: asOf,
 		}
-		if e.mayHaveLogs(p) && (len(p.assignment.Replicas) > 1 || e.hasUnassignedLog(p)) {
+		if e.mayHaveLogs(p) && (len(p.assignment.Replicas) > 1 || e.hasStray(p)) {
 			p.state.Leader, p.state.ISR, p.state.AsOf = cluster.NoBroker, p.assignment.Replicas, beforeAllRegistrations
 		}
 		starting = append(starting, p)
@@ -200,22 +201,14 @@ func (e *elections) settleAll(reason string, done func()) {
 
 func isExists(err error) bool { return errors.Is(err, registry.ErrNodeExists) }
 
-// topicRules are the settings of a topic that elections depend on.
-type topicRules struct {
-	unclean bool
-	minISR  int
-	// changed is the zxid of the last change of the topic's configuration; 0 if there was none.
-	changed int64
-}
-
 // onConfigured follows a change of a topic's configuration.
 func (e *elections) onConfigured(name string) {
 	t := e.topics[name]
 	if t == nil {
 		return
 	}
-	e.readRules([]*topic{t}, func(rules map[*topic]topicRules) {
-		if rules[t].unclean {
+	e.readRules([]*topic{t}, func(rules map[*topic]inquiry.Topic) {
+		if rules[t].Unclean {
 			e.settle(t.partitions, "unclean election enabled", nothing)
 		}
 	})
@@ -229,27 +222,27 @@ func (e *elections) learnRules(names []string, then func()) {
 			topics = append(topics, t)
 		}
 	}
-	e.readRules(topics, func(map[*topic]topicRules) { then() })
+	e.readRules(topics, func(map[*topic]inquiry.Topic) { then() })
 }
 
 // readRules also refreshes topic.minISR.
-func (e *elections) readRules(topics []*topic, then func(map[*topic]topicRules)) {
+func (e *elections) readRules(topics []*topic, then func(map[*topic]inquiry.Topic)) {
 	ops := make([]registry.Op, len(topics))
 	for i, t := range topics {
 		ops[i] = registry.Op{Kind: registry.OpGet, Path: registry.TopicConfigPath(t.name)}
 	}
 	e.execute(ops, func(results []registry.OpResult) {
-		all := map[*topic]topicRules{}
+		all := map[*topic]inquiry.Topic{}
 		for i, t := range topics {
-			rules := topicRules{unclean: e.uncleanDefault, minISR: e.minISR()}
+			rules := inquiry.Topic{Unclean: e.uncleanDefault, MinISR: e.minISR()}
 			config, _ := registry.DecodeConfig(ops[i].Path, results[i].Data) // the brokers report an unreadable one
 			if value, ok := config[uncleanKey]; ok {
-				rules.unclean = strings.EqualFold(strings.TrimSpace(value), "true")
+				rules.Unclean = strings.EqualFold(strings.TrimSpace(value), "true")
 			}
 			t.minISR, _ = strconv.Atoi(strings.TrimSpace(config[minISRKey]))
-			rules.minISR = cmp.Or(t.minISR, rules.minISR)
+			rules.MinISR = cmp.Or(t.minISR, rules.MinISR)
 			if results[i].Version > 0 {
-				rules.changed = results[i].Mzxid
+				rules.Changed = results[i].Mzxid
 			}
 			all[t] = rules
 		}
@@ -260,4 +253,17 @@ func (e *elections) readRules(topics []*topic, then func(map[*topic]topicRules))
 func (e *elections) logElection(p *partition, reason string) {
 	e.log(slog.LevelDebug, "leader elected", "topic", p.tp.Topic, "partition", p.tp.Partition,
 		"leader", p.state.Leader, "leaderEpoch", p.state.LeaderEpoch, "isr", p.state.ISR, "reason", reason)
+}
+
+// topicsOf returns the topics of partitions, each once, in the order of the partitions.
+func topicsOf(parts []*partition) []*topic {
+	seen := map[*topic]bool{}
+	var topics []*topic
+	for _, p := range parts {
+		if !seen[p.topic] {
+			seen[p.topic] = true
+			topics = append(topics, p.topic)
+		}
+	}
+	return topics
 }

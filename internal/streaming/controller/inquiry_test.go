@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/inquiry"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 )
@@ -23,6 +24,22 @@ func (w *world) registerOurs(broker cluster.Broker) {
 	broker.Endpoints = []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "h", Port: 9000 + int32(broker.ID)}}
 	w.create(registry.BrokerPath(broker.ID), registry.EncodeBroker(&broker, 0))
 }
+
+// logEnd is a broker's answer, as in inquiry.Log.
+type logEnd struct {
+	epoch                      cluster.LeaderEpoch
+	start, offset, damagedTo   cluster.Offset
+	lost, ownFolder, cleanStop bool
+	tail                       cluster.LogTail
+}
+
+// epochBegin is a broker's answer, as in inquiry.EpochBegin.
+type epochBegin struct {
+	epoch, before cluster.LeaderEpoch
+	start         cluster.Offset
+}
+
+const longWait = inquiry.LongWait
 
 // tellLogEnds answers the requests for the log ends of "t"-0, and for where epochs began. It
 // returns the brokers that were asked.
@@ -739,18 +756,6 @@ func TestUncleanElectionCompletesAReassignment(t *testing.T) {
 	w.step(electLeaders{request})
 	if got := w.core.partition(cluster.TopicPartition{Topic: "t"}).assignment; got.Reassigning() || !slices.Equal(got.Replicas, ids(2, 3)) {
 		t.Errorf("%+v", got)
-	}
-}
-
-// The only replica has committed records alone, whatever min.insync.replicas says. It loses them while two are added.
-func TestAddedReplicasProveNothing(t *testing.T) {
-	p := &partition{
-		assignment: registry.Assignment{Replicas: ids(1, 2, 3), Adding: ids(2, 3)},
-		state:      cluster.PartitionState{ISR: ids(1)},
-		inquiry:    &inquiry{ends: map[cluster.BrokerID]logEnd{1: {lost: true}, 2: {offset: 10}, 3: {offset: 10}}},
-	}
-	if p.survives(topicRules{minISR: 2}) {
-		t.Error("the records count as surviving")
 	}
 }
 

@@ -39,10 +39,3 @@ func (m *model) withoutOutlasted(p *partition) (next cluster.PartitionState, due
 	}
 	return next, true
 }
-
-// countsDespiteOrder reports whether an outlasted replica is a member: it has answered, and has kept running, or the whole
-// ISR has answered, too.
-func (q *inquiry) countsDespiteOrder(state *cluster.PartitionState, id cluster.BrokerID) bool {
-	end, answered := q.ends[id]
-	return answered && (end.process <= state.Eligible.AsOf || !slices.ContainsFunc(state.ISR, q.lacksAnswer))
-}

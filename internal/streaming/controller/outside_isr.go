@@ -63,32 +63,6 @@ func (m *model) kafkaDrops(p *partition, id cluster.BrokerID) bool {
 	return m.certainlyGone(p, id) || m.brokers[id].shuttingDown
 }
 
-// members returns the replicas that should have every committed record, according to a state and the answers so far.
-func (q *inquiry) members(state *cluster.PartitionState) []cluster.BrokerID {
-	list := state.Eligible
-	return slices.Concat(state.ISR, filter(list.Replicas, func(id cluster.BrokerID) bool {
-		if list.MinEnd == cluster.Outlasted {
-			return q.countsDespiteOrder(state, id)
-		}
-		return list.MinEnd != cluster.NoOffset && q.ends[id].offset >= list.MinEnd
-	}))
-}
-
-// member reports whether a replica is one of those, for a partition with an inquiry.
-func (p *partition) member(id cluster.BrokerID) bool {
-	return slices.Contains(p.inquiry.members(&p.state), id)
-}
-
-// intact reports whether a member that has answered has kept running since it was in sync. Then it has every committed
-// record, and no absent replica has to be awaited.
-func (m *model) intact(p *partition, id cluster.BrokerID) bool {
-	inSync := p.state
-	if !slices.Contains(inSync.ISR, id) {
-		inSync.AsOf = inSync.Eligible.AsOf
-	}
-	return p.wholeMember(id) && inSync.AsOf > 0 && !startedAfter(&inSync, m.brokers[id]) && m.epochFloor() == 0
-}
-
 // hasEligibleOnline reports whether an eligible replica outside the ISR can be asked.
 func (m *model) hasEligibleOnline(p *partition) bool {
 	list := p.state.Eligible

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/inquiry"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/registry"
 )
@@ -100,7 +101,7 @@ func (r *requestedElections) check(p *partition, unclean bool) error {
 		return kerr.InvalidTopicException
 	case unclean && p.known && r.leaderOnline(p):
 		return kerr.ElectionNotNeeded
-	case unclean && p.inquiry != nil && r.inquiries.expectsAnswer(p): // that replica may have the only copy
+	case unclean && p.inquiry != nil && inquiry.ExpectsAnswer(r.inquiries.facts(p)): // that replica may have the only copy
 		return refusal.New(kerr.EligibleLeadersNotAvailable, "A running replica of %v has not yet said where its log ends. Try again.", p.tp)
 	case !unclean && p.known && len(p.assignment.Replicas) > 0 && p.state.Leader == p.assignment.Replicas[0]:
 		return kerr.ElectionNotNeeded
@@ -116,11 +117,11 @@ func (r *requestedElections) elect(parts []*partition, unclean bool, each func(o
 	why, reason, code, then := preferred, "preferred leader", kerr.PreferredLeaderNotAvailable, done
 	if unclean {
 		why, reason, code = forced, "unclean election requested", kerr.EligibleLeadersNotAvailable
-		then = func() { r.inquiries.reassignments.complete(parts, done) } // as in electFurthest
+		then = func() { r.inquiries.reassignments.complete(parts, done) } // as in inquiries.elect
 	}
 	decide := func(p *partition) (next cluster.PartitionState, ok bool, err error) {
 		if unclean && p.inquiry != nil {
-			if next, ok = r.inquiries.furthest(p); ok {
+			if next, ok = r.inquiries.insist(p); ok {
 				return next, true, nil
 			}
 		}

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"hash/maphash"
@@ -13,6 +14,7 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/inquiry"
 )
 
 var searchDepth = flag.Int("search.depth", 5, "the longest story of TestEveryShortStory")
@@ -129,7 +131,7 @@ func (s *site) clone() *site {
 	*p = *old.partitions[0]
 	if p.topic = topic; p.inquiry != nil {
 		q := *p.inquiry
-		q.ends, q.begins, q.asked, q.returned = maps.Clone(q.ends), maps.Clone(q.begins), maps.Clone(q.asked), slices.Clone(q.returned)
+		q.answers, q.asked, q.returned = maps.Clone(q.answers), maps.Clone(q.asked), slices.Clone(q.returned)
 		p.inquiry = &q
 	}
 	return &c
@@ -151,8 +153,9 @@ func (s *site) key() string {
 			key = fmt.Append(key, b.shuttingDown, b.suspected, b.answered)
 		}
 		if q := p.inquiry; q != nil {
-			key = fmt.Append(key, "?", q.ends[m.id].broker == epoch, q.begins[m.id].broker == epoch, q.asked[m.id] == epoch)
-			ends = append(ends, int64(q.ends[m.id].offset))
+			given := q.answers[m.id]
+			key = fmt.Append(key, "?", given.logFrom == epoch, given.beganFrom == epoch, q.asked[m.id] == epoch)
+			ends = append(ends, int64(cmp.Or(given.log, new(inquiry.Log)).End))
 		}
 		key = append(key, s.queued(m.id, p.state.LeaderEpoch)...)
 	}

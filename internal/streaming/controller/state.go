@@ -19,8 +19,8 @@ type partition struct {
 	assignment registry.Assignment
 	state      cluster.PartitionState
 	known      bool
-	announced  bool     // this controller has written a state, and told all replicas
-	inquiry    *inquiry // set while all replicas that could lead are suspect; see inquiry.go
+	announced  bool         // this controller has written a state, and told all replicas
+	inquiry    *openInquiry // set while all replicas that could lead are suspect; see inquiry.go
 	cleared    clearance
 	reprieve   reprieve
 }

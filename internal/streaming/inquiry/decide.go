@@ -9,6 +9,14 @@ import (
 // Decide returns the decision of the first rule that applies.
 func Decide(facts Facts) Decision { return decide(facts, rules) }
 
+// Insist returns the decision for an operator's unclean election, which ends every wait. Facts.Topic is not needed.
+func Insist(facts Facts) Decision {
+	facts.Topic = &Topic{MinISR: 1} // the settings only decide between a wait and an election
+	decision := Decide(facts)
+	decision.Rule = Requested
+	return decision
+}
+
 func decide(facts Facts, rules []*Rule) Decision {
 	a := assess(facts)
 	decision := Decision{Rule: a.firstRule(rules), Leader: cluster.NoBroker}
@@ -33,7 +41,7 @@ func (a *assessment) firstRule(rules []*Rule) *Rule {
 			return rule
 		}
 	}
-	return NoAnswer // unreachable: the last rule of each situation always applies
+	return noRule
 }
 
 // ExpectsAnswer reports whether a running replica has not answered, and has not had the time for it.

@@ -110,7 +110,7 @@ type Stray struct {
 // Decision is the outcome of an inquiry so far.
 type Decision struct {
 	Rule *Rule
-	// Leader has the furthest log; NoBroker if no replica has answered. It is elected if Rule.Elects, or if an operator insists.
+	// Leader has the furthest log; NoBroker if no replica has answered. It is only elected if Rule.Elects.
 	Leader cluster.BrokerID
 	// Next is the state in which Leader leads. Its leader epoch is above all that the answers know.
 	Next cluster.PartitionState

@@ -23,8 +23,8 @@ const (
 	noneKeptRunning = membersAway | allBack | waitsForAll | someMissing
 )
 
-// longWait is how many times Facts.ReplicaWait a partition waits in doubtful cases: 60 s by default.
-const longWait = 6
+// LongWait is how many times Facts.ReplicaWait a partition waits in doubtful cases: 60 s by default.
+const LongWait = 6
 
 // Rule is one row of the table below.
 type Rule struct {
@@ -105,10 +105,18 @@ var rules = []*Rule{
 // ReadTopic is no decision: the caller sets Facts.Topic, and asks again.
 var ReadTopic = &Rule{Name: "read-topic"}
 
+// noRule is never returned, because the last rule of each situation always applies.
+var noRule = &Rule{Name: "none"}
+
+// Requested is the rule of Insist.
+var Requested = &Rule{Name: "requested", Elects: true, Text: "an operator had asked for an unclean election"}
+
 // RuleNamed returns a rule, or nil if this version does not know it.
 func RuleNamed(name string) *Rule {
-	if at := slices.IndexFunc(rules, func(rule *Rule) bool { return rule.Name == name }); at >= 0 {
-		return rules[at]
+	for _, rule := range slices.Concat(rules, []*Rule{Requested}) {
+		if rule.Name == name {
+			return rule
+		}
 	}
 	return nil
 }
@@ -127,7 +135,7 @@ func (r *Rule) withTopic() *Rule {
 }
 
 func (a *assessment) waitIsOver() bool     { return a.Waited >= a.ReplicaWait }
-func (a *assessment) longWaitIsOver() bool { return a.Waited >= longWait*a.ReplicaWait }
+func (a *assessment) longWaitIsOver() bool { return a.Waited >= LongWait*a.ReplicaWait }
 
 // awaitsMemberForApache waits for each replica in the ISR: longer for one that is registered, because it may run.
 func (a *assessment) awaitsMemberForApache() bool {
@@ -189,9 +197,9 @@ func (a *assessment) timeForMissing() time.Duration {
 	mayRun := func(r *replica) bool { return r.owesAnswer() || (r.inISR && r.Presence == NotLive) }
 	switch {
 	case slices.ContainsFunc(a.assigned, mayRun): // it may have every record
-		return longWait * a.ReplicaWait
+		return LongWait * a.ReplicaWait
 	case a.Restored, a.isrSeemsOutdated(): // a missing replica may have been in the real ISR
-		return longWait * a.ReplicaWait
+		return LongWait * a.ReplicaWait
 	case a.membersAgree():
 		return 0
 	}

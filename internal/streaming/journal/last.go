@@ -68,7 +68,7 @@ func (o *Overview) ExplainLast() string {
 	f := o.LastFailover()
 	lines := []string{o.Outage()}
 	if f != nil {
-		lines = append(lines, o.happened(f), f.concerned(), f.successors(), f.duration())
+		lines = append(lines, o.happened(f), f.concerned(), f.successors()+o.endedWaits(f), f.duration())
 	} else if lines[0] == "" {
 		lines[0] = "No partition has lost its leader, as far as the journal goes back."
 	}
@@ -201,6 +201,25 @@ func (f *Failover) successors() string {
 		text += fmt.Sprintf("; %d found no new leader", left)
 	}
 	return text + "."
+}
+
+// endedWaits names the rules by which partitions have got a leader since a failover, after waiting for their replicas.
+func (o *Overview) endedWaits(f *Failover) (text string) {
+	counts := map[string]int{}
+	for i := range o.Waves {
+		if o.Waves[i].Sequence < f.Wave.Sequence {
+			continue
+		}
+		for _, change := range o.Waves[i].Changes {
+			if rule := change.inquiryRule(); rule != "" {
+				counts[rule] += change.Count
+			}
+		}
+	}
+	for _, rule := range sortedKeys(counts) {
+		text += fmt.Sprintf(" For %s, the wait ended by the %s.", plural(counts[rule], "partition"), rule)
+	}
+	return text
 }
 
 func (f *Failover) duration() string {

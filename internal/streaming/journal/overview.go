@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/inquiry"
 )
 
 // Overview is the state of a cluster at one moment, with its past elections.
@@ -103,7 +104,10 @@ func (w *Wave) Summary() []Change {
 	var merged []Change
 	for _, change := range w.Changes {
 		change.Replicas, change.Preserved = nil, nil
-		at := slices.IndexFunc(merged, func(other Change) bool { return other.key() == change.key() })
+		at := slices.IndexFunc(merged, func(other Change) bool {
+			other.Inquiry = change.Inquiry
+			return other.key() == change.key()
+		})
 		if at < 0 {
 			change.Partitions = maps.Clone(change.Partitions)
 			merged = append(merged, change)
@@ -111,6 +115,9 @@ func (w *Wave) Summary() []Change {
 		}
 		same := &merged[at]
 		same.Count += change.Count
+		if same.Inquiry != change.Inquiry {
+			same.Inquiry = ""
+		}
 		same.GapMs, same.AtLeast = max(same.GapMs, change.GapMs), same.AtLeast || change.AtLeast
 		for _, topic := range sortedKeys(change.Partitions) {
 			same.Partitions[topic] = same.Partitions[topic].with(change.Partitions[topic])
@@ -154,11 +161,17 @@ func (o *Overview) Explain(states []State, since time.Time) string {
 			if event.Change.Rule.Lossy() || event.Change.Rule == Partial {
 				detail("%s", event.Change.why())
 			}
+			if rule := event.Change.inquiryRule(); rule != "" {
+				detail("the wait ended by the %s", rule)
+			}
 			continue
 		}
 		line(event.Wave.At, "%s", event.Change.Sentence())
 		if why := event.Change.why(); why != "" {
 			detail("%s", why)
+		}
+		if rule := event.Change.inquiryRule(); rule != "" {
+			detail("the wait ended by the %s", rule)
 		}
 		if len(event.Change.Replicas) > 0 {
 			detail("replicas: %s", event.Change.candidates())
@@ -290,6 +303,15 @@ func (c *Change) why() string {
 		return fmt.Sprintf("broker %d was not in sync, but no replica in sync was alive: ACKNOWLEDGED RECORDS MAY BE LOST", c.To)
 	}
 	return ""
+}
+
+// inquiryRule describes the rule that has ended the wait for replicas, or returns "".
+func (c *Change) inquiryRule() string {
+	rule := inquiry.RuleNamed(c.Inquiry)
+	if rule == nil {
+		return ""
+	}
+	return fmt.Sprintf("rule %s: %s", rule.Name, rule.Text)
 }
 
 var standings = map[Standing]string{

@@ -105,6 +105,8 @@ type Decision struct {
 	Cause    Cause            `json:"cause"`
 	Rule     Rule             `json:"rule,omitempty"`
 	Replicas []Replica        `json:"replicas,omitempty"` // in the order of the assignment
+	// Inquiry is the name of the inquiry.Rule that has ended the wait, if the controller has compared the logs.
+	Inquiry string `json:"inquiry,omitempty"`
 	// Drained: the old leader has confirmed that the whole ISR had its records with acks=1, and has taken no more.
 	Drained bool `json:"drained,omitempty"`
 	// Preserved is the ISR before the election, if all its members had stopped in order and the new leader has all their records.
@@ -113,7 +115,7 @@ type Decision struct {
 
 // key is the same for equal decisions.
 func (d *Decision) key() string {
-	return fmt.Sprint(d.From, d.To, d.Cause, d.Rule, d.Replicas, d.Drained, d.Preserved)
+	return fmt.Sprint(d.From, d.To, d.Cause, d.Rule, d.Replicas, d.Drained, d.Preserved, d.Inquiry)
 }
 
 // Election is the change of one partition's leader.
