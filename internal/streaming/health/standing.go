@@ -92,13 +92,14 @@ func (m *Monitor) weigh(now time.Time) {
 	if e.hasEnsemble() && e.hearsFew() && !m.view.Reported(m.local.Epoch) {
 		e.unopposedFor = m.evidence.unopposedFor + 1
 	}
-	if e.recoveringFor = max(m.evidence.recoveringFor-1, 0); e.hearsNobody() {
+	if e.hearsNobody() {
 		e.recoveringFor = ticksPerTimeout
-	}
-	if !e.hearsNobody() {
+		if m.unpingedFor == 0 {
+			m.oneWayFor++
+		}
+	} else {
+		e.recoveringFor = max(m.evidence.recoveringFor-1, 0)
 		m.oneWayFor = 0
-	} else if m.unpingedFor == 0 {
-		m.oneWayFor++
 	}
 	m.unpingedFor++
 	m.evidence, m.returning = e, max(m.returning-1, 0)
