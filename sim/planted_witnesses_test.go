@@ -16,7 +16,7 @@ var machineBugs = []mutant.Bug{
 var guaranteeBugs = []mutant.Bug{
 	{
 		Name:    "a broker has no standing",
-		Edits:   stmt(inHealth+"standing.go", "m.standing, m.out.Status = status.Standing, status", "m.out.Status.Lease = status.Lease"),
+		Edits:   stmt(inHealth+"standing.go", "m.out.Status = status", "m.out.Status.Lease = status.Lease"),
 		Proves:  []string{"acks-1-lost"},
 		Because: "it acknowledges for as long as it is cut off",
 	},

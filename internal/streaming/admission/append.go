@@ -146,7 +146,9 @@ func Write(f Writing) Verdict {
 // harmedByElection reports whether an election before the commit would lose the records, or have them stored twice. A refusal
 // would lose records with acks=0 for certain.
 func (f *Writing) harmedByElection() bool {
-	return f.Writer == Client && (f.Acks == AcksLeader || (f.Acks == AcksAll && !f.Idempotent))
+	mayBeLost := f.Acks == AcksLeader
+	mayBeDoubled := f.Acks == AcksAll && !f.Idempotent
+	return f.Writer == Client && (mayBeLost || mayBeDoubled)
 }
 
 func mayReachController(s *health.Status) bool { return s.Standing == cluster.Trusted || s.Unopposed }

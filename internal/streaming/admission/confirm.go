@@ -66,34 +66,49 @@ func (f *Followers) Add(unconfirmed time.Duration, fetching, heard bool) {
 
 // Confirm decides whether the acknowledgement waits for the followers. It never refuses.
 func Confirm(f Confirming) Verdict {
-	long := f.SilenceMax
+	// Without enough replicas nothing is committed, so no commit could end a long wait early.
+	untilKnown := f.SilenceMax
 	if !f.EnoughReplicas {
-		long = recheck
+		untilKnown = recheck
 	}
 	// No controller has acted on a past doubt about a leader that is ahead, and its followers would take seconds.
-	doubted := f.InDoubt || (f.AfterDoubt && !f.Ahead)
+	mayBeReplaced := f.InDoubt || (f.AfterDoubt && !f.Ahead)
 	unconfirmed := f.Followers.unconfirmed
-	alone := unconfirmed > ConfirmationLimit(f.Status)
+	alone := unconfirmed > ConfirmationLimit(f.Status) // no follower has fetched again in time
+	// The leader cannot tell yet whether its followers have failed, or its own network. Broken links take longer to judge.
+	causeUnknown := unconfirmed < f.SilenceMax || (f.Contested && unconfirmed < contestedWaits*f.SilenceMax)
 	switch {
 	case f.HasEligible:
+		// A replica outside the ISR could be elected, and would lack the record. The leader asks to end its eligibility.
 		return EligibleReplica.delays(UnconfirmedMax)
-	case f.Unopposed: // the ensemble shows that the others have failed
+	case f.Unopposed:
+		// The ensemble shows that no broker has reported this one. So the others have failed, and it stays the leader.
 		return Verdict{}
-	case doubted && f.EnoughReplicas:
-		return InDoubt.delays(long)
-	case f.Lease == 0, f.Followers.count == 0: // no witness can report this broker, or no replica can replace it
+	case mayBeReplaced && f.EnoughReplicas:
+		// The leader was paused or cut off, and another one may lead by now. Only a commit shows that none does.
+		return InDoubt.delays(untilKnown)
+	case f.Lease == 0, f.Followers.count == 0:
+		// No witness can report this broker, or no replica can replace it.
 		return Verdict{}
-	case f.Supported && f.Followers.mayHaveSession: // that one may have the ensemble, which this broker lacks
-		return UnheardFollower.delays(long)
+	case f.Supported && f.Followers.mayHaveSession:
+		// The leader hears most brokers, but neither the ensemble nor one follower. That follower may have the ensemble, and
+		// is then elected when the leader's session ends.
+		return UnheardFollower.delays(untilKnown)
 	case alone && f.Standing != cluster.Trusted:
-		return Unconfirmed.delays(long)
-	case f.Ahead && f.Followers.heard == 0 && f.Contested: // it stays only for a session's time
+		// The leader has lost its followers, and also the ensemble, the controller or most brokers. It is probably cut off.
+		return Unconfirmed.delays(untilKnown)
+	case f.Ahead && f.Followers.heard == 0 && f.Contested:
+		// The leader is ahead and hears no follower. The controller replaces it when its reprieve ends, so records that it
+		// acknowledges now would be lost.
 		return Unconfirmed.delays(recheck)
 	case f.Ahead:
+		// The controller knows of the lag, and keeps this leader for as long as Kafka's would.
 		return Verdict{}
-	case alone && unconfirmed < f.SilenceMax, alone && f.Contested && unconfirmed < contestedWaits*f.SilenceMax:
+	case alone && causeUnknown:
 		return Unconfirmed.delays(recheck)
-	case f.Outruns && f.Followers.fetching > 0 && !f.Supported: // until it is ahead; without an ensemble, no leader moves
+	case f.Outruns && f.Followers.fetching > 0 && !f.Supported:
+		// All followers fetch, and lag. The wait lasts until the controller knows that this leader is ahead. A leader without
+		// the ensemble could not tell it, but is not replaced either.
 		return FollowersLag.delays(UnconfirmedMax)
 	}
 	return Verdict{}

@@ -56,7 +56,8 @@ func (m *membership) endReprieves(then func()) {
 	var over []*partition
 	m.eachPartition(func(p *partition) {
 		if r := &p.reprieve; !r.until.IsZero() && !r.over && !m.now.Before(r.until) {
-			r.over, over = true, append(over, p)
+			r.over = true
+			over = append(over, p)
 		}
 	})
 	m.elections.settle(over, "leader that is ahead stays cut off", then)

@@ -122,8 +122,10 @@ func hasUnknownRecovery(request *kmsg.AlterPartitionRequest) bool {
 func (c *isrChanges) relieve(parts []*partition) {
 	parts = filterPartitions(parts, func(p *partition) bool {
 		leader := c.brokers[p.state.Leader]
-		return (leader != nil && leader.unresponsive != nil && len(p.state.ISR) > 1 && !c.leaderOnline(p)) ||
-			c.hasBetterLinkedMember(p) || slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return c.spared(p, id) })
+		unresponsive := leader != nil && leader.unresponsive != nil
+		replaceable := unresponsive && len(p.state.ISR) > 1 && !c.leaderOnline(p)
+		spared := func(id cluster.BrokerID) bool { return c.spared(p, id) }
+		return replaceable || c.hasBetterLinkedMember(p) || slices.ContainsFunc(p.state.ISR, spared)
 	})
 	if len(parts) > 0 {
 		c.elections.adjust(parts, "a better replica is in sync", func(map[cluster.BrokerID]int) { c.reassignments.complete(parts, nothing) })
@@ -215,8 +217,7 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 		return kerr.NotController // this controller may be the one that was replaced
 	case r.next.LeaderEpoch < cached.LeaderEpoch:
 		return kerr.FencedLeaderEpoch
-	case r.next.Leader == cached.Leader && slices.Equal(r.next.ISR, cached.ISR) && r.next.Recovery == cached.Recovery &&
-		slices.Equal(r.next.AheadOf, cached.AheadOf):
+	case sameRoles(&r.next, cached):
 		if r.expected == cached.PartitionEpoch {
 			return nil // the leader withdraws a request that may still arrive: the write fences it
 		}
@@ -230,15 +231,14 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 	case len(r.next.ISR) == 0, r.next.Leader != cached.Leader: // the sender may have led an earlier topic of that name
 		return kerr.InvalidRequest
 	}
-	for i, id := range r.next.ISR {
-		stale := r.epochs != nil && r.epochs[i] != cluster.UnknownBrokerEpoch && c.registered(id) && r.epochs[i] != c.brokers[id].Epoch
-		joinsFull := c.spared(r.p, id) && !slices.Contains(cached.ISR, id)
-		if stale || joinsFull || (!c.live(id) && !c.keepsLeading(r.p, id)) || c.joinsFromFailedDirectory(r.p, id) {
-			if version < alterPartitionRefusals {
-				return kerr.OperationNotAttempted
-			}
-			return kerr.IneligibleReplica
+	for i := range r.next.ISR {
+		if c.mayBeInISR(r, i) {
+			continue
 		}
+		if version < alterPartitionRefusals {
+			return kerr.OperationNotAttempted
+		}
+		return kerr.IneligibleReplica
 	}
 	if len(r.unassigned()) > 0 {
 		return errUnassigned
@@ -246,12 +246,26 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 	return nil
 }
 
+// mayBeInISR checks the replica at a place in the requested ISR.
+func (c *isrChanges) mayBeInISR(r *isrRequest, place int) bool {
+	id := r.next.ISR[place]
+	epochGiven := r.epochs != nil && r.epochs[place] != cluster.UnknownBrokerEpoch
+	switch {
+	case epochGiven && c.registered(id) && r.epochs[place] != c.brokers[id].Epoch: // it has restarted since its fetch
+		return false
+	case c.spared(r.p, id) && !slices.Contains(r.p.state.ISR, id), c.joinsFromFailedDirectory(r.p, id):
+		return false
+	}
+	return c.live(id) || c.keepsLeading(r.p, id)
+}
+
 func (c *isrChanges) joinsFromFailedDirectory(p *partition, id cluster.BrokerID) bool {
 	return c.logFailed(id, p.tp) && !slices.Contains(p.state.ISR, id)
 }
 
 func answerState(answer *kmsg.AlterPartitionResponseTopicPartition, state *cluster.PartitionState) {
-	answer.LeaderID, answer.LeaderEpoch = int32(state.Leader), int32(state.LeaderEpoch)
+	answer.LeaderID = int32(state.Leader)
+	answer.LeaderEpoch = int32(state.LeaderEpoch)
 	answer.ISR = cluster.Int32s(state.ISR)
 	answer.LeaderRecoveryState = int8(state.Recovery)
 	answer.PartitionEpoch = int32(state.PartitionEpoch)

@@ -18,8 +18,15 @@ import (
 // keepsLeading reports whether a replica leads, is only unresponsive, and must not be replaced for that.
 func (m *model) keepsLeading(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
-	return id == p.state.Leader && b != nil && b.unresponsive != nil && (b.unresponsive.KeepsLeaders || p.staysAhead()) &&
-		!b.shuttingDown && !b.suspected && !m.logFailed(id, p.tp) && !m.bounced(p, id)
+	if id != p.state.Leader || b == nil || b.unresponsive == nil {
+		return false
+	}
+	mustStay := b.unresponsive.KeepsLeaders || p.staysAhead()
+	ends := b.shuttingDown || b.refusing
+	if !mustStay || ends {
+		return false
+	}
+	return !m.logFailed(id, p.tp) && !m.bounced(p, id)
 }
 
 // mayMissElection reports whether the leader is Apache's, and a witness does not hear it.

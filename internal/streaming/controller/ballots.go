@@ -41,7 +41,7 @@ func (e *electionRecords) note(p *partition, next *cluster.PartitionState, now t
 		}
 	}
 	for i, id := range p.assignment.Replicas {
-		decision.Replicas[i] = journal.Replica{Broker: id, Standing: e.standing(p, id)}
+		decision.Replicas[i] = journal.Replica{Broker: id, Candidacy: e.candidacy(p, id)}
 	}
 	e.elections = append(e.elections, journal.Election{Partition: p.tp, Decision: decision})
 }
@@ -71,7 +71,7 @@ func (e *electionRecords) causeOf(p *partition, id cluster.BrokerID) journal.Cau
 		return journal.Lost
 	case e.bounced(p, id):
 		return journal.Restarted
-	case b.suspected:
+	case b.refusing:
 		return journal.Died
 	case b.shuttingDown:
 		return journal.Stopped
@@ -79,7 +79,7 @@ func (e *electionRecords) causeOf(p *partition, id cluster.BrokerID) journal.Cau
 		return b.unresponsive.Cause()
 	case e.logFailed(id, p.tp):
 		return journal.DiskFailed
-	case e.suspect(p, id): // its log lacks records that another one has
+	case e.logUnknown(p, id): // its log lacks records that another one has
 		return journal.Restarted
 	case e.spared(p, id):
 		return journal.DiskFull
@@ -108,7 +108,7 @@ func (e *electionRecords) ruleOf(p *partition, next *cluster.PartitionState) jou
 	switch {
 	case next.Leader < 0:
 		return journal.NoRule
-	case p.inquiry != nil && e.onlySuspects(p):
+	case p.inquiry != nil && e.onlyUnknownLogs(p):
 		if elected := p.electedByInquiry(next); elected != nil {
 			return ruleOfLoss[elected.Loss]
 		}
@@ -119,10 +119,10 @@ func (e *electionRecords) ruleOf(p *partition, next *cluster.PartitionState) jou
 	return journal.InSync
 }
 
-// standing returns whether a replica could lead, and if not, why.
-func (e *electionRecords) standing(p *partition, id cluster.BrokerID) journal.Standing {
+// candidacy returns whether a replica could lead, and if not, why.
+func (e *electionRecords) candidacy(p *partition, id cluster.BrokerID) journal.Candidacy {
 	switch b := e.brokers[id]; {
-	case b == nil || b.suspected:
+	case b == nil || b.refusing:
 		return journal.Gone
 	case b.shuttingDown:
 		return journal.Leaving
@@ -130,8 +130,8 @@ func (e *electionRecords) standing(p *partition, id cluster.BrokerID) journal.St
 		return journal.Unresponsive
 	case e.logFailed(id, p.tp):
 		return journal.NoDisk
-	case e.suspect(p, id), p.inquiry != nil && slices.Contains(p.state.Eligible.Replicas, id):
-		return journal.Suspect
+	case e.logUnknown(p, id), p.inquiry != nil && slices.Contains(p.state.Eligible.Replicas, id):
+		return journal.LogUnknown
 	case e.spared(p, id):
 		return journal.NoRoom
 	case slices.Contains(p.state.ISR, id):

@@ -118,7 +118,7 @@ func TestElectionsAreExplained(t *testing.T) {
 			for _, e := range w.core.Elections() {
 				text := fmt.Sprintf("%d > %d %s %s", e.From, e.To, e.Cause, e.Rule)
 				for _, replica := range e.Replicas {
-					text += fmt.Sprintf(" %d:%s", replica.Broker, replica.Standing)
+					text += fmt.Sprintf(" %d:%s", replica.Broker, replica.Candidacy)
 				}
 				got = append(got, text)
 			}

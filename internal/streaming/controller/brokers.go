@@ -14,7 +14,7 @@ import (
 	"understudy/internal/streaming/registry"
 )
 
-// membership follows which brokers are registered, suspected or shutting down, and which of their
+// membership follows which brokers are registered, refusing connections or shutting down, and which of their
 // log directories have failed.
 type membership struct {
 	shared
@@ -136,7 +136,8 @@ func (m *membership) read(id cluster.BrokerID) {
 	m.execute(ops, func(results []registry.OpResult) {
 		known := m.brokers[id]
 		found, there := m.decode([]cluster.BrokerID{id}, results)[id]
-		if known == nil || !there || found.Epoch != known.Epoch || slices.Equal(found.Endpoints, known.Endpoints) {
+		sameRegistration := known != nil && there && found.Epoch == known.Epoch
+		if !sameRegistration || slices.Equal(found.Endpoints, known.Endpoints) {
 			return // readAll handles brokers that start or stop
 		}
 		known.Broker = found
@@ -148,10 +149,13 @@ func (m *membership) read(id cluster.BrokerID) {
 // onRefused treats a broker whose process has died like one that is shutting down.
 func (m *membership) onRefused(id cluster.BrokerID, epoch cluster.BrokerEpoch) {
 	b := m.brokers[id]
-	if b == nil || b.Epoch != epoch || b.suspected || b.shuttingDown || id == m.self {
-		return // its leaders have been moved already
+	if b == nil || b.Epoch != epoch || id == m.self {
+		return
 	}
-	b.suspected = true
+	if b.refusing || b.shuttingDown { // its leaders have been moved already
+		return
+	}
+	b.refusing = true
 	m.logLost(b, "refused")
 	m.electAway([]cluster.BrokerID{id}, []cluster.BrokerID{id}, "broker refused connections", nothing)
 }
@@ -178,10 +182,10 @@ func (m *membership) onDied(id cluster.BrokerID, epoch cluster.BrokerEpoch) {
 // onAnswered reverses onRefused: the process is alive after all.
 func (m *membership) onAnswered(id cluster.BrokerID, epoch cluster.BrokerEpoch) {
 	b := m.brokers[id]
-	if b == nil || b.Epoch != epoch || !b.suspected {
+	if b == nil || b.Epoch != epoch || !b.refusing {
 		return
 	}
-	b.suspected = false
+	b.refusing = false
 	m.log(slog.LevelWarn, "broker answers after all", "broker", id, "brokerEpoch", epoch)
 	m.startup([]cluster.BrokerID{id})
 }
@@ -236,7 +240,8 @@ func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partit
 	since := m.now
 	parts := filterPartitions(m.partitionsOn(id), func(p *partition) bool { return len(p.assignment.Replicas) > 1 && p.known })
 	leads := func(p *partition) bool { return p.state.Leader == id }
-	led, followed := filterPartitions(parts, leads), slices.DeleteFunc(parts, leads)
+	led := filterPartitions(parts, leads)
+	followed := slices.DeleteFunc(parts, leads)
 	m.elections.adjust(led, "controlled shutdown", func(electedFrom map[cluster.BrokerID]int) {
 		remove := func(p *partition) (cluster.PartitionState, bool, error) {
 			next, write := m.place(p, usual)
@@ -326,7 +331,7 @@ func (m *membership) readLogDirEvents() {
 }
 
 // electAway moves the leaders away from lost brokers, and removes these brokers from the ISRs. It
-// logs how long that took. Brokers that are not in reported were suspected before, and were logged
+// logs how long that took. Brokers that are not in reported had refused connections before, and were logged
 // then: it logs them again only if they still led partitions.
 func (m *membership) electAway(ids, reported []cluster.BrokerID, reason string, done func()) {
 	since := m.now

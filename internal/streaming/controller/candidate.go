@@ -140,7 +140,8 @@ func (c *Controller) beginTerm(ctx context.Context, fence registry.Fence, depose
 // controller was elected, it deletes /controller, so that any broker can be elected
 // (KafkaController.triggerControllerMove).
 func (c *Controller) triggerControllerMove(reason error) {
-	ctx, fence := c.context(), c.fence
+	ctx := c.context()
+	fence := c.fence
 	c.resign(reason.Error())
 	if ctx.Err() != nil || errors.Is(reason, zkclient.ErrSessionExpired) || errors.Is(reason, zkclient.ErrClosed) {
 		return

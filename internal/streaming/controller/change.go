@@ -89,7 +89,8 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 		if next.LeaderEpoch > p.state.LeaderEpoch {
 			next.LeaderEpoch = w.aboveFloor(next.LeaderEpoch) + w.gap(p, &next)
 		}
-		next.ControllerEpoch, next.AsOf = w.epoch, newest
+		next.ControllerEpoch = w.epoch
+		next.AsOf = newest
 		if w.keepsAsOf(p, &next) {
 			next.AsOf = p.state.AsOf
 		}
@@ -109,7 +110,8 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 		for i, p := range writing {
 			switch {
 			case results[i].Err == nil:
-				before, next := p.state, wanted[p]
+				before := p.state
+				next := wanted[p]
 				w.records.note(p, &next, w.now)
 				p.state = next
 				p.state.PartitionEpoch = cluster.PartitionEpoch(results[i].Version)
@@ -161,7 +163,9 @@ func (w *stateWriter) firstEpoch(t *topic) cluster.LeaderEpoch {
 	first := w.deletedEpochs.Next(t.name) // not 0 if a deleted topic of this name has had a gap
 	first = max(first, t.firstEpoch)
 	for _, p := range t.partitions {
-		if epoch := p.state.LeaderEpoch; p.known && epoch.Plausible() && (epoch.FollowsGap(0) || p.state.Leader < 0) {
+		epoch := p.state.LeaderEpoch
+		mayBeRestored := epoch.FollowsGap(0) || p.state.Leader < 0
+		if p.known && epoch.Plausible() && mayBeRestored {
 			first = max(first, epoch+w.varyingGap())
 		}
 	}
@@ -196,7 +200,8 @@ func (w *stateWriter) reread(parts []*partition, each func(outcome), then func(f
 						p.tp, state.PartitionEpoch, p.state.PartitionEpoch)
 				}
 				if err == nil {
-					p.state, p.known = state, true
+					p.state = state
+					p.known = true
 					fresh = append(fresh, p)
 					continue
 				}
@@ -229,7 +234,13 @@ func noLeader(p *partition, code *kerr.Error) error {
 // sameState compares the contents of two state znodes. It ignores the partition epoch, which is the
 // znode's version.
 func sameState(a, b *cluster.PartitionState) bool {
-	return a.Leader == b.Leader && a.LeaderEpoch == b.LeaderEpoch && a.Recovery == b.Recovery &&
-		a.ControllerEpoch == b.ControllerEpoch && slices.Equal(a.ISR, b.ISR) && slices.Equal(a.AheadOf, b.AheadOf) &&
-		slices.Equal(a.Eligible.Replicas, b.Eligible.Replicas) && a.Eligible.MinEnd == b.Eligible.MinEnd
+	sameEpochs := a.LeaderEpoch == b.LeaderEpoch && a.ControllerEpoch == b.ControllerEpoch
+	sameEligible := slices.Equal(a.Eligible.Replicas, b.Eligible.Replicas) && a.Eligible.MinEnd == b.Eligible.MinEnd
+	return sameEpochs && sameEligible && sameRoles(a, b)
+}
+
+// sameRoles compares the parts of two states that a leader sends in AlterPartition.
+func sameRoles(a, b *cluster.PartitionState) bool {
+	sameLeader := a.Leader == b.Leader && a.Recovery == b.Recovery
+	return sameLeader && slices.Equal(a.ISR, b.ISR) && slices.Equal(a.AheadOf, b.AheadOf)
 }

@@ -171,7 +171,8 @@ func (ch *channel) ledAt() time.Time {
 }
 
 func (ch *channel) run() {
-	hangUps, redial := 0, newRedial()
+	hangUps := 0
+	redial := newRedial()
 	for ch.ctx.Err() == nil {
 		client := ch.connect()
 		if client == nil {
@@ -189,7 +190,8 @@ func (ch *channel) run() {
 		ch.logger.Debug("connection to broker lost", "broker", ch.broker, "error", err)
 		hangUps++
 		if ch.confirmed || ch.runner.Now().Sub(since) >= redialLast {
-			hangUps, redial = 0, newRedial()
+			hangUps = 0
+			redial = newRedial()
 		}
 		if hangUps > hangUpsOfDeath {
 			background.Sleep(ch.ctx, ch.runner, redial.Next())
@@ -214,7 +216,8 @@ func newRedial() background.Retry { return background.Retry{First: health.Redial
 // process has ended, it reports that.
 func (ch *channel) connect() peers.Connection {
 	ch.works.Store(false)
-	refusals, redial := 0, newRedial()
+	refusals := 0
+	redial := newRedial()
 	var absence registry.Absence
 	for attempts := 1; ch.ctx.Err() == nil; attempts++ {
 		ctx, cancel := ch.runner.WithTimeout(ch.ctx, ch.settings.SocketTimeout)

@@ -67,7 +67,9 @@ func NewCore(config CoreConfig) *Core {
 		settings.Chunk = defaultChunk
 	}
 	s := shared{model: newModel(), engine: &engine{}}
-	s.self, s.health, s.standbyFloor = config.Self, config.Health, config.StandbyFloor
+	s.self = config.Self
+	s.health = config.Health
+	s.standbyFloor = config.StandbyFloor
 	s.minISR = settings.MinISR
 	s.outbox = &outbox{model: s.model, engine: s.engine, epoch: config.Epoch, listener: config.Listener}
 	c := &Core{shared: s}
@@ -103,7 +105,9 @@ func (c *Core) Step(event Event, now time.Time) Effects {
 		return Effects{Resign: c.failed}
 	}
 	c.now = now
-	c.states.records.elections, c.states.records.shrinks, c.states.records.newcomers = nil, nil, false
+	c.states.records.elections = nil
+	c.states.records.shrinks = nil
+	c.states.records.newcomers = false
 	c.states.records.drained = nil
 	c.handle(event)
 	return c.finish()

@@ -22,7 +22,9 @@ func (c *Controller) startDrain(drain *Drain, request *item) {
 	}
 	next := item{event: drain, epoch: c.fence.Epoch}
 	if drain.replies {
-		next.reply, next.refuse, request.reply = request.reply, request.refuse, nil
+		next.reply = request.reply
+		next.refuse = request.refuse
+		request.reply = nil
 	}
 	session := c.context()
 	drain.handled = make(chan struct{})

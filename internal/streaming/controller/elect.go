@@ -19,30 +19,37 @@ const (
 	withdrawn               // the reassignment that has added the leader is cancelled or replaced; only for drains
 )
 
+// isRequested reports whether an operator or a plan has asked for the election. Otherwise a failure is the reason.
+func (why intent) isRequested() bool { return why != usual && why != unclean }
+
 // place returns the state that a partition should have, and whether that has to be written. Apart from it, only a leader
 // (alter.go) and an inquiry choose an ISR. Kafka's rules are in Election.scala.
 func (m *model) place(p *partition, why intent) (next cluster.PartitionState, write bool) {
-	if ordered, due := m.withoutOutlasted(p); due && why <= unclean {
+	if ordered, due := m.withoutOutlasted(p); due && !why.isRequested() {
 		return ordered, true
 	}
 	next, write = m.choose(p, why)
-	if why != forced && why != moved { // these must leave the other members behind
-		write = write && m.keepISR(p, &next)
+	leavesMembersBehind := why == forced || why == moved
+	if write && !leavesMembersBehind {
+		write = m.keepISR(p, &next)
 	}
-	if why <= unclean && m.isBehind(p) {
-		next.LeaderEpoch, write = p.state.LeaderEpoch+1, true // stateWriter raises it further
+	if !why.isRequested() && m.isBehind(p) {
+		next.LeaderEpoch = p.state.LeaderEpoch + 1
+		write = true // stateWriter raises it further
 	}
 	return next, write
 }
 
 // choose is place for a controller that may shrink the ISR at once. The ISR keeps the order in which its members joined.
 func (m *model) choose(p *partition, why intent) (next cluster.PartitionState, differs bool) {
-	able, replicas := m.electable(p), p.assignment.Replicas
+	able := m.electable(p)
+	replicas := p.assignment.Replicas
 	switch why {
 	case forced:
 		able = m.online(p.tp)
 	case preferred:
-		able, replicas = m.noWorseThanLeader(p), replicas[:min(1, len(replicas))]
+		able = m.noWorseThanLeader(p)
+		replicas = replicas[:min(1, len(replicas))]
 	case moved:
 		replicas = p.assignment.Target()
 	}
@@ -58,10 +65,14 @@ func (m *model) choose(p *partition, why intent) (next cluster.PartitionState, d
 		case moved:
 			return slices.Contains(replicas, id)
 		}
-		return able(id) && p.has(id) && (!m.bounced(p, id) || m.bounced(p, leader)) && m.canFollow(p, id, leader)
+		missedRecords := m.bounced(p, id) && !m.bounced(p, leader) // the leader has continued while it was away
+		if missedRecords || !p.has(id) {
+			return false
+		}
+		return able(id) && m.canFollow(p, id, leader)
 	})
-	// A leader that has registered again must not continue in its old epoch.
-	return next, why > unclean || leader != p.state.Leader || m.bounced(p, leader) || len(next.ISR) < len(p.state.ISR)
+	newLeadership := leader != p.state.Leader || m.bounced(p, leader) // after a new registration, it needs a new epoch
+	return next, why.isRequested() || newLeadership || len(next.ISR) < len(p.state.ISR)
 }
 
 // best returns the candidate in the ISR that should lead, or NoBroker. Members that have kept their registration come
@@ -84,17 +95,18 @@ func (m *model) best(p *partition, candidates []cluster.BrokerID) cluster.Broker
 // withoutMember is choose if no member of the ISR can be elected. The ISR then stays as it is: nothing more is committed, so
 // a member that is gone has as much as the others, or more. (Kafka removes them one at a time, and keeps the last.)
 func (m *model) withoutMember(p *partition, why intent, others []cluster.BrokerID) (next cluster.PartitionState, differs bool) {
-	mayServe := p.state.Leader >= 0 && !m.certainlyGone(p, p.state.Leader)
+	mayServe := m.mayHaveLeader(p)
 	established := filter(others, p.established)
+	mayElectUncleanly := why == unclean && len(established) > 0 && !m.kafkaWouldWait(p)
 	switch {
 	case why == forced && len(others) > 0:
 		return ledUncleanlyBy(p.state, others[0]), true
-	case why > unclean:
+	case why.isRequested():
 		return p.state, false
 	case m.needsInquiry(p): // the partition has no leader until that is over
-	case mayServe && !m.restarted(p, m.brokers[p.state.Leader]): // it is suspected, silent or stopping, and may be alive
+	case mayServe && !m.restarted(p, m.brokers[p.state.Leader]): // it is refusing, silent or stopping, and may be alive
 		return p.state, false
-	case !mayServe && why == unclean && len(established) > 0 && !m.kafkaWouldWait(p):
+	case !mayServe && mayElectUncleanly:
 		return ledUncleanlyBy(p.state, established[0]), true
 	}
 	return ledBy(p.state, cluster.NoBroker), p.state.Leader >= 0
@@ -115,7 +127,8 @@ func ledBy(state cluster.PartitionState, leader cluster.BrokerID) cluster.Partit
 
 // ledUncleanlyBy makes a replica the whole ISR. It recovers first (KIP-704).
 func ledUncleanlyBy(state cluster.PartitionState, leader cluster.BrokerID) cluster.PartitionState {
-	state.ISR, state.Recovery = []cluster.BrokerID{leader}, cluster.Recovering
+	state.ISR = []cluster.BrokerID{leader}
+	state.Recovery = cluster.Recovering
 	return ledBy(state, leader)
 }
 

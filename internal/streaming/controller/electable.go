@@ -13,7 +13,7 @@ import (
 //	gone       no registration, or its disk has failed      no                 no
 //	kept       a silent leader that is Apache's, or ahead   yes                stays (apache.go, ahead.go)
 //	not live   it is stopping, has died, or is silent       no                 no; leads if no member can
-//	suspect    in the ISR, and its process is newer         no                 by an inquiry (inquiry.go)
+//	unknown    in the ISR, and its process is newer         no                 by an inquiry (package inquiry)
 //	spared     its disk is full, and the others suffice     no                 no
 //	bounced    in the ISR, and only its session is newer    if its leader is   after those in sync
 //	in sync    in the ISR                                   yes                yes (elect.go)
@@ -66,7 +66,9 @@ func (m *model) certainlyGone(p *partition, id cluster.BrokerID) bool {
 // needsAdjusting reports whether a partition needs another leader, or has ISR members that must leave.
 func (m *model) needsAdjusting(p *partition) bool {
 	_, orderDue := m.withoutOutlasted(p)
-	return !p.known || orderDue || !m.leaderOnline(p) || m.isBehind(p) || m.hasMemberToDrop(p) || m.hasBetterLinkedMember(p)
+	needsLeader := !p.known || !m.leaderOnline(p) || m.hasBetterLinkedMember(p)
+	needsState := orderDue || m.isBehind(p) || m.hasMemberToDrop(p)
+	return needsLeader || needsState
 }
 
 func (m *model) hasMemberToDrop(p *partition) bool {
@@ -75,10 +77,10 @@ func (m *model) hasMemberToDrop(p *partition) bool {
 	})
 }
 
-// suspect reports whether an ISR member may not be the process that was in sync. Then nothing is known
-// about its log. That matters only if it has a rival. Apache's broker has none as the only member. A single
-// replica has none, unless it lacks records, or a restore has left a log on another broker.
-func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
+// logUnknown reports whether a replica in the ISR may not be the process that was in sync. It may then lack records.
+// That matters only if it has a rival. Apache's broker has none as the only one in the ISR. A single replica has none,
+// unless it has started without records, or a restore has left a log on another broker.
+func (m *model) logUnknown(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
 	if b == nil || !slices.Contains(p.state.ISR, id) {
 		return false
@@ -90,7 +92,10 @@ func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
 	if m.bounced(p, id) {
 		unknown = m.restarted(p, b) || m.mayBeRestored(p)
 	}
-	return unknown && (len(p.assignment.Replicas) > 1 || b.LacksRecords || m.hasStray(p))
+	if !unknown {
+		return false
+	}
+	return len(p.assignment.Replicas) > 1 || b.LacksRecords || m.hasStray(p)
 }
 
 // mayBeRestored reports whether a partition's state is older than a broker's report of a restore. A process
@@ -112,12 +117,13 @@ func (m *model) restarted(p *partition, b *broker) bool {
 	return p.state.Predates(b.Epoch) && (b.FirstEpoch == 0 || p.state.Predates(b.FirstEpoch))
 }
 
-// electable returns a function that reports whether a replica can be elected: it is online, not
-// suspect, and not spared. A leader that has to stay counts, too.
+// electable returns a function that reports whether a replica can be elected: it is online, its log is
+// known, and it is not spared. A leader that has to stay counts, too.
 func (m *model) electable(p *partition) func(cluster.BrokerID) bool {
 	online := m.online(p.tp)
 	return func(id cluster.BrokerID) bool {
-		return (online(id) && !m.suspect(p, id) && !m.spared(p, id)) || m.keepsLeading(p, id)
+		able := online(id) && !m.logUnknown(p, id) && !m.spared(p, id)
+		return able || m.keepsLeading(p, id)
 	}
 }
 
@@ -131,12 +137,14 @@ func (m *model) full(p *partition, id cluster.BrokerID) bool {
 // leads nor is in the ISR. Otherwise it does: it still serves reads, deletes records, and takes commits and markers, for
 // which an ISR of the rest could be too small.
 func (m *model) spared(p *partition, id cluster.BrokerID) bool {
-	replicas, full := p.assignment.Replicas, func(id cluster.BrokerID) bool { return m.full(p, id) }
+	replicas := p.assignment.Replicas
+	full := func(id cluster.BrokerID) bool { return m.full(p, id) }
 	if !full(id) || 2*len(filter(replicas, full)) > len(replicas) {
 		return false
 	}
 	rest := filter(p.state.ISR, func(other cluster.BrokerID) bool {
-		return m.online(p.tp)(other) && !full(other) && p.has(other) && !m.bounced(p, other) && !m.suspect(p, other)
+		takesRecords := m.online(p.tp)(other) && !full(other) && p.has(other)
+		return takesRecords && !m.bounced(p, other) && !m.logUnknown(p, other)
 	})
 	if cluster.RulesOf(p.tp.Topic).UsesReserve {
 		return 2*len(rest) >= len(replicas)
@@ -144,29 +152,38 @@ func (m *model) spared(p *partition, id cluster.BrokerID) bool {
 	return len(rest) > 0
 }
 
-// onlySuspects reports whether a partition has lost its leader, and the only members that are online
-// are suspect or outside the ISR.
-func (m *model) onlySuspects(p *partition) bool {
-	if !p.known || p.topic.deletion != nil || (p.state.Leader >= 0 && !m.certainlyGone(p, p.state.Leader) && !m.suspect(p, p.state.Leader)) {
+// onlyUnknownLogs reports whether a partition has lost its leader, some replica in the ISR or an eligible one is online,
+// and none of them can be elected without an answer.
+func (m *model) onlyUnknownLogs(p *partition) bool {
+	if !p.exists() || (m.mayHaveLeader(p) && !m.logUnknown(p, p.state.Leader)) {
 		return false
 	}
-	return (slices.ContainsFunc(p.state.ISR, m.online(p.tp)) || m.hasEligibleOnline(p)) &&
-		!slices.ContainsFunc(p.state.ISR, m.electable(p))
+	return m.hasMemberOnline(p) && !slices.ContainsFunc(p.state.ISR, m.electable(p))
 }
 
 // needsUncleanInquiry reports whether a partition has lost its leader and its whole ISR, and an unclean election has a
 // choice among replicas that can all be asked.
 func (m *model) needsUncleanInquiry(p *partition) bool {
-	if !p.known || p.topic.deletion != nil || (p.state.Leader >= 0 && !m.certainlyGone(p, p.state.Leader)) {
+	if !p.exists() || m.mayHaveLeader(p) || m.hasMemberOnline(p) {
 		return false
 	}
 	online := filter(p.assignment.Replicas, m.online(p.tp))
-	return len(online) > 1 && !slices.ContainsFunc(p.state.ISR, m.online(p.tp)) && !m.hasEligibleOnline(p) &&
-		!slices.ContainsFunc(online, func(id cluster.BrokerID) bool { return !m.canBeAsked(p, id) })
+	return len(online) > 1 && !slices.ContainsFunc(online, m.isApaches)
+}
+
+// mayHaveLeader reports whether a partition's leader is still registered, and has its disk.
+func (m *model) mayHaveLeader(p *partition) bool {
+	return p.state.Leader >= 0 && !m.certainlyGone(p, p.state.Leader)
+}
+
+func (m *model) hasMemberOnline(p *partition) bool {
+	return slices.ContainsFunc(p.state.ISR, m.online(p.tp)) || m.hasEligibleOnline(p)
 }
 
 // needsInquiry reports whether the next leader of a partition depends on where the logs end.
-func (m *model) needsInquiry(p *partition) bool { return m.onlySuspects(p) || m.needsUncleanInquiry(p) }
+func (m *model) needsInquiry(p *partition) bool {
+	return m.onlyUnknownLogs(p) || m.needsUncleanInquiry(p)
+}
 
 // bounced reports whether an ISR member has registered again since the partition's state was decided: its
 // registration is newer than the newest one that the controller knew then (AsOf).
@@ -182,11 +199,11 @@ func (m *model) bounced(p *partition, id cluster.BrokerID) bool {
 }
 
 // keepsAsOf reports whether the next state has ISR members whose present process is not known to be in
-// sync: it has no leader, or one that has been in sync all the time keeps a follower that is suspect or gone. Then
-// its AsOf must stay the same, or a restarted member would pass for the process that was in sync.
+// sync: it has no leader, or one that has been in sync all the time keeps a follower that has restarted or is
+// gone. Then its AsOf must stay the same, or a restarted member would pass for the process that was in sync.
 func (m *model) keepsAsOf(p *partition, next *cluster.PartitionState) bool {
-	unknown := func(id cluster.BrokerID) bool { return !m.registered(id) || m.suspect(p, id) }
-	continues := slices.Contains(p.state.ISR, next.Leader) && !m.suspect(p, next.Leader)
+	unknown := func(id cluster.BrokerID) bool { return !m.registered(id) || m.logUnknown(p, id) }
+	continues := slices.Contains(p.state.ISR, next.Leader) && !m.logUnknown(p, next.Leader)
 	return next.Leader < 0 || (continues && slices.ContainsFunc(next.ISR, unknown))
 }
 

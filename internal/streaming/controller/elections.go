@@ -126,7 +126,9 @@ func (e *elections) initialise(parts []*partition, done func()) {
 			Leader: replicas[0], LeaderEpoch: first[p.topic], ISR: replicas, ControllerEpoch: e.states.epoch, AsOf: asOf,
 		}
 		if e.mayHaveLogs(p) && (len(p.assignment.Replicas) > 1 || e.hasStray(p)) {
-			p.state.Leader, p.state.ISR, p.state.AsOf = cluster.NoBroker, p.assignment.Replicas, beforeAllRegistrations
+			p.state.Leader = cluster.NoBroker
+			p.state.ISR = p.assignment.Replicas
+			p.state.AsOf = beforeAllRegistrations
 		}
 		starting = append(starting, p)
 	}
@@ -194,7 +196,8 @@ func (e *elections) settle(parts []*partition, reason string, done func()) {
 func (e *elections) settleAll(reason string, done func()) {
 	mayChange := func(p *partition) bool { // a single replica leads until its broker has stopped
 		leader := e.brokers[p.state.Leader]
-		return !p.known || leader == nil || !leader.shuttingDown || len(p.assignment.Replicas) > 1
+		leaderStops := p.known && leader != nil && leader.shuttingDown
+		return !leaderStops || len(p.assignment.Replicas) > 1
 	}
 	e.settle(filterPartitions(e.partitionsOn(e.brokerIDs()...), mayChange), reason, done)
 }

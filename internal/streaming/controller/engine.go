@@ -69,9 +69,11 @@ func (e *engine) resume(results []registry.OpResult) {
 		panic(fmt.Sprintf("controller: %d results for %d operations", len(results), e.awaited))
 	}
 	then := e.then
-	e.awaited, e.then = 0, nil
+	e.awaited = 0
+	e.then = nil
 	if err := fatal(results); err != nil {
-		e.failed, e.effects.Resign = err, err
+		e.failed = err
+		e.effects.Resign = err
 		return
 	}
 	then(results)
@@ -106,7 +108,8 @@ func (e *engine) execute(ops []registry.Op, then func([]registry.OpResult)) {
 		then(nil)
 		return
 	}
-	e.effects.Ops, e.then = ops, then
+	e.effects.Ops = ops
+	e.then = then
 }
 
 // executeIgnoring executes operations whose results do not matter to the core.

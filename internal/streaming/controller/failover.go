@@ -65,7 +65,9 @@ func (t *takeover) listZnodes(next func()) {
 		{Kind: registry.OpGet, Path: registry.PathDeletedEpochs},
 	}, func(results []registry.OpResult) {
 		t.deletedEpochs = registry.DecodeDeletedEpochs(results[7].Data)
-		t.brokerNodes, t.topicNodeNames, t.deleted = results[0].Children, results[1].Children, results[2].Children
+		t.brokerNodes = results[0].Children
+		t.topicNodeNames = results[1].Children
+		t.deleted = results[2].Children
 		t.notifications = append(children(registry.PathLogDirEvents, results[3]), children(registry.PathISRChanges, results[4])...)
 		next()
 	})
@@ -96,7 +98,7 @@ func (c *Core) adopt(ids []cluster.BrokerID, names []string, results []registry.
 			c.addBroker(broker, c.now)
 			c.changeChannel(ChannelChange{Broker: broker})
 			if broker.Epoch == deposed {
-				c.brokers[id].suspected = true
+				c.brokers[id].refusing = true
 				c.membership.logLost(c.brokers[id], "refused")
 			} else if found := c.brokers[id].unresponsive; found != nil {
 				c.membership.logLost(c.brokers[id], string(found.Cause()))
@@ -130,7 +132,8 @@ func (t *takeover) readStates(next func()) {
 				t.log(slog.LevelError, "ignoring an unreadable partition state", "topic", p.tp.Topic, "partition", p.tp.Partition, "error", err)
 				continue
 			}
-			p.state, p.known = state, true
+			p.state = state
+			p.known = true
 		}
 		next()
 	})

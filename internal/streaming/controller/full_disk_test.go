@@ -153,9 +153,9 @@ func TestAMoveWaitsForFullReplicasIfCopiesAreAtRisk(t *testing.T) {
 		"":                             func(*world, *partition) {},
 		"no leader":                    func(_ *world, p *partition) { p.state.Leader = cluster.NoBroker },
 		"one replica in sync":          func(_ *world, p *partition) { p.state.Leader, p.state.ISR = 4, ids(4) },
-		"an ISR member is away":        func(w *world, _ *partition) { w.core.brokers[4].suspected = true },
+		"an ISR member is away":        func(w *world, _ *partition) { w.core.brokers[4].refusing = true },
 		"an ISR member has restarted":  func(w *world, p *partition) { w.core.brokers[4].Epoch = p.state.AsOf + 1 },
-		"the full one is away":         func(w *world, _ *partition) { w.core.brokers[3].suspected = true },
+		"the full one is away":         func(w *world, _ *partition) { w.core.brokers[3].refusing = true },
 		"a replica has no replacement": func(_ *world, p *partition) { p.assignment.Adding = nil },
 	} {
 		w, _ := threeBrokers(t)

@@ -90,7 +90,8 @@ func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) 
 		leader := byID[p.state.Leader]
 		if leader == nil {
 			leader = &drainedLeader{broker: s.brokers[p.state.Leader].Broker}
-			byID[p.state.Leader], drain.leaders = leader, append(drain.leaders, leader)
+			byID[p.state.Leader] = leader
+			drain.leaders = append(drain.leaders, leader)
 		}
 		leader.all = append(leader.all, p)
 		if len(p.state.AheadOf) > 0 {
@@ -106,7 +107,8 @@ func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) 
 		leader, listed := drained[p]
 		return s.mustDrain(p, why) && (!listed || leader != p.state.Leader)
 	}
-	deadline, elect := s.now.Add(drain.limit), drain.then
+	deadline := s.now.Add(drain.limit)
+	elect := drain.then
 	drain.leased = why != usual && len(drain.leaders) > 0 // a leader that stops takes no records again
 	moves := func(p *partition) bool { return s.mustDrain(p, why) && len(s.unflushed(p, drain.proof)) == 0 }
 	drain.then = func() {
@@ -141,7 +143,8 @@ func (s shared) callOff(drain *Drain, moving []*partition) {
 		off := CallOff{drain: drain.id, leader: leader.broker}
 		for _, p := range leader.all {
 			if !settled[p] && p.state.Leader == leader.broker.ID && s.online(p.tp)(p.state.Leader) {
-				off.parts, settled[p] = append(off.parts, p), true
+				off.parts = append(off.parts, p)
+				settled[p] = true
 			}
 		}
 		if len(off.parts) > 0 {

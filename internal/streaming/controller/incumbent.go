@@ -85,7 +85,8 @@ func (c *Controller) depose(event incumbentRefused) {
 }
 
 func (c *Controller) mayDepose() bool {
-	return !c.expired && c.core == nil && c.incumbent != nil && !c.runner.Now().Before(c.takeoverAt)
+	observes := !c.expired && c.core == nil && c.incumbent != nil
+	return observes && !c.runner.Now().Before(c.takeoverAt)
 }
 
 // takeOverFrom replaces the incumbent. dead is its broker epoch if its process has ended, otherwise 0.

@@ -16,8 +16,8 @@ const (
 	unhindered handicap = iota
 	// partlyCut: it would coordinate transactions, and cannot end those with a leader beyond one of its links.
 	partlyCut
-	// unheard: several brokers do not hear it. Some of them may have to coordinate transactions with its partitions.
-	unheard
+	// widelyCut: several brokers do not hear it. Some of them may have to coordinate transactions with its partitions.
+	widelyCut
 	// deserted: most replicas of the partition do not hear it, which is never one alone.
 	deserted
 	// ungoverned: it could not learn of its election, or could not ask the controller to remove a follower.
@@ -51,8 +51,11 @@ func (m *model) cutFromOnlyFollower(p *partition) bool {
 }
 
 func (m *model) linkHandicap(p *partition, id cluster.BrokerID) handicap {
-	links, leads := m.health.Links, id == p.state.Leader
-	reports, replicas, atAnEnd := 0, 0, false
+	links := m.health.Links
+	leads := id == p.state.Leader
+	reports := 0
+	replicas := 0
+	atAnEnd := false
 	for _, link := range links {
 		atAnEnd = atAnEnd || link.Witness == id || link.Broker == id
 		if link.Broker == id {
@@ -70,7 +73,7 @@ func (m *model) linkHandicap(p *partition, id cluster.BrokerID) handicap {
 	case 2*replicas > len(p.assignment.Replicas):
 		return deserted
 	case reports > 1:
-		return unheard
+		return widelyCut
 	case atAnEnd && cluster.RulesOf(p.tp.Topic).ReachesAll:
 		return partlyCut
 	}
@@ -84,11 +87,13 @@ func (m *model) noWorseThanLeader(p *partition) func(cluster.BrokerID) bool {
 	if !m.leaderOnline(p) {
 		return m.electable(p)
 	}
-	untold := func(id cluster.BrokerID) bool { return !m.health.Suspect.Hears(m.self, id) }
-	electable, worst := m.electable(p), m.handicap(p, p.state.Leader)
+	untold := func(id cluster.BrokerID) bool { return !m.health.RecentLinks.Hears(m.self, id) }
+	electable := m.electable(p)
+	worst := m.handicap(p, p.state.Leader)
 	stays := m.mayMissElection(p) || slices.ContainsFunc(p.state.ISR, untold)
 	return func(id cluster.BrokerID) bool {
-		return !stays && electable(id) && m.handicap(p, id) <= worst && !m.health.Suspect.Cut(p.state.Leader, id)
+		wellLinked := m.handicap(p, id) <= worst && !m.health.RecentLinks.Cut(p.state.Leader, id)
+		return !stays && electable(id) && wellLinked
 	}
 }
 
@@ -105,9 +110,11 @@ func (m *model) hasBetterLinkedMember(p *partition) bool {
 // canFollow reports whether a member stays in the ISR of a leader. After an election because of broken links, the new
 // leader would first wait for the followers beyond them, and for those that the controller cannot tell.
 func (m *model) canFollow(p *partition, id, leader cluster.BrokerID) bool {
-	links, old := m.health.Links, p.state.Leader
-	if leader == old || leader == id || m.handicap(p, old) < unheard {
+	links := m.health.Links
+	old := p.state.Leader
+	if leader == old || leader == id || m.handicap(p, old) < widelyCut {
 		return true
 	}
-	return links.Hears(id, leader) && links.Hears(m.self, id) && (id != old || links.Hears(leader, old))
+	causedElection := id == old && !links.Hears(leader, old)
+	return links.Hears(id, leader) && links.Hears(m.self, id) && !causedElection
 }

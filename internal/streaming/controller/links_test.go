@@ -17,7 +17,7 @@ func broken(pairs string) healthChanged {
 	for pair := range strings.FieldsSeq(pairs) {
 		links = append(links, journal.Silence{Witness: cluster.BrokerID(pair[0] - '0'), Broker: cluster.BrokerID(pair[1] - '0')})
 	}
-	return healthChanged{&health.Summary{Links: links, Suspect: links}}
+	return healthChanged{&health.Summary{Links: links, RecentLinks: links}}
 }
 
 func judged(verdict journal.Verdict) healthChanged {
@@ -127,7 +127,7 @@ func TestPreferredLeaderWaitsForALinkThatHasJustBroken(t *testing.T) {
 		w := fiveBrokers(t, "t")
 		w.step(broken("21 31"))
 		must.NoError(t, w.askForISR(2, 3, 1))
-		w.step(healthChanged{&health.Summary{Suspect: broken(links).Links}})
+		w.step(healthChanged{&health.Summary{RecentLinks: broken(links).Links}})
 		if w.step(rebalanceTicked{}); w.state("t", 0).Leader != 2 {
 			t.Errorf("with the report %q: %+v, want leader 2", links, w.state("t", 0))
 		}

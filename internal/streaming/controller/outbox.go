@@ -47,7 +47,8 @@ type pendingUpdates struct {
 }
 
 func (n *pendingUpdates) empty() bool {
-	return len(n.leaderAndISR) == 0 && !n.metadataAll && len(n.metadataTo) == 0 && len(n.stop) == 0
+	hasMetadata := n.metadataAll || len(n.metadataTo) > 0
+	return !hasMetadata && len(n.leaderAndISR) == 0 && len(n.stop) == 0
 }
 
 // tellLeader queues a partition for a LeaderAndIsr to brokers. It skips those that are not
@@ -216,7 +217,8 @@ func (o *outbox) flushMetadata(out *pendingUpdates) {
 	}
 	live := o.liveBrokers()
 	common := sync.OnceValue(func() []kmsg.UpdateMetadataRequestTopicState { return o.metadataStates(sortedPartitions(out.metadata)) })
-	all, unsettled := sync.OnceValue(o.allMetadataStates), sync.OnceValue(o.unsettledTopics)
+	all := sync.OnceValue(o.allMetadataStates)
+	unsettled := sync.OnceValue(o.unsettledTopics)
 	for _, id := range o.brokerIDs() {
 		everything, alone := out.metadataTo[id]
 		if !alone && !out.metadataAll {
@@ -286,7 +288,9 @@ func (o *outbox) metadataStates(parts []*partition) []kmsg.UpdateMetadataRequest
 			OfflineReplicas: o.offlineReplicas(p),
 		}
 		if p.topic.deletion != nil { // as Kafka's LeaderAndIsr.duringDelete
-			state.Leader, state.LeaderEpoch, state.ZKVersion = int32(cluster.LeaderDuringDelete), 0, 0
+			state.Leader = int32(cluster.LeaderDuringDelete)
+			state.LeaderEpoch = 0
+			state.ZKVersion = 0
 		}
 		current.PartitionStates = append(current.PartitionStates, state)
 	}

@@ -23,7 +23,7 @@ func (m *model) withoutOutlasted(p *partition) (next cluster.PartitionState, due
 	}
 	outlasted := func(id cluster.BrokerID) bool { return m.health.Order.Outlasted(id, &p.state) }
 	answers := func(id cluster.BrokerID) bool {
-		return m.online(p.tp)(id) && !m.suspect(p, id) && m.health.Suspect.Hears(m.self, id)
+		return m.online(p.tp)(id) && !m.logUnknown(p, id) && m.health.RecentLinks.Hears(m.self, id)
 	}
 	next = ledBy(p.state, cluster.NoBroker)
 	next.ISR = slices.DeleteFunc(slices.Clone(p.state.ISR), outlasted)

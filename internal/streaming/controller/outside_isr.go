@@ -31,9 +31,12 @@ func (m *model) stillEligible(p *partition, next *cluster.PartitionState) cluste
 	outside := func(id cluster.BrokerID) bool { // a move that adds a replica again has deleted its log before
 		return p.has(id) && !slices.Contains(next.ISR, id) && !slices.Contains(p.assignment.Adding, id)
 	}
-	list, leaving := next.Eligible, filter(p.state.ISR, outside)
+	list := next.Eligible
+	leaving := filter(p.state.ISR, outside)
 	if !list.Any() {
-		list.AsOf, list.MinEnd, list.Silent = p.state.AsOf, cluster.NoOffset, true
+		list.AsOf = p.state.AsOf
+		list.MinEnd = cluster.NoOffset
+		list.Silent = true
 	}
 	leftBefore := func(id cluster.BrokerID) bool { return outside(id) && !slices.Contains(leaving, id) }
 	list.Replicas = append(filter(list.Replicas, leftBefore), leaving...)
@@ -41,7 +44,7 @@ func (m *model) stillEligible(p *partition, next *cluster.PartitionState) cluste
 		return cluster.Eligible{}
 	}
 	lagged := next.LeaderEpoch == p.state.LeaderEpoch // the leader has asked for the change
-	moreThanSilent := func(id cluster.BrokerID) bool { return lagged || m.kafkaDrops(p, id) || m.brokers[id].suspected }
+	moreThanSilent := func(id cluster.BrokerID) bool { return lagged || m.kafkaDrops(p, id) || m.brokers[id].refusing }
 	list.Silent = list.Silent && !slices.ContainsFunc(leaving, moreThanSilent)
 	return list
 }
@@ -55,7 +58,8 @@ func (m *model) continuesISR(p *partition, next *cluster.PartitionState) bool {
 		}
 	}
 	leader := m.brokers[next.Leader]
-	return leader != nil && !leader.IgnoresEligible && slices.Contains(p.state.ISR, next.Leader) && !m.suspect(p, next.Leader)
+	respectsList := leader != nil && !leader.IgnoresEligible
+	return respectsList && slices.Contains(p.state.ISR, next.Leader) && !m.logUnknown(p, next.Leader)
 }
 
 // kafkaDrops reports whether Kafka's controller would remove a replica from the ISR, too.

@@ -36,7 +36,8 @@ func (p *producerIDs) onRequest(request *kmsg.AllocateProducerIDsRequest) {
 			p.log(slog.LevelError, "cannot allocate producer ids", "error", err)
 			response.ErrorCode = refusal.Code(err)
 		} else {
-			response.ProducerIDStart, response.ProducerIDLen = start, registry.ProducerIDBlockSize
+			response.ProducerIDStart = start
+			response.ProducerIDLen = registry.ProducerIDBlockSize
 		}
 		p.reply(response)
 	})

@@ -46,7 +46,8 @@ func (p *partition) reassigned(target []cluster.BrokerID) registry.Assignment {
 	next := registry.Assignment{Replicas: slices.Clone(target)}
 	kept := origin
 	remains := func(id cluster.BrokerID) bool { return slices.Contains(origin, id) || slices.Contains(target, id) }
-	if p.known && (p.state.Leader < 0 || (!slices.Equal(target, origin) && !slices.ContainsFunc(p.state.ISR, remains))) {
+	dropsWholeISR := !slices.Equal(target, origin) && !slices.ContainsFunc(p.state.ISR, remains)
+	if p.known && (p.state.Leader < 0 || dropsWholeISR) {
 		kept = p.assignment.Replicas
 	}
 	for _, id := range kept {
@@ -129,7 +130,8 @@ func (r *reassignments) start(moves []move, done func()) {
 	}
 	r.writeTopics(topics, func(failed map[*topic]error) {
 		moves = r.undoTooLarge(moves, failed)
-		parts, dropped := make([]*partition, len(moves)), map[*partition][]cluster.BrokerID{}
+		parts := make([]*partition, len(moves))
+		dropped := map[*partition][]cluster.BrokerID{}
 		var waiting []*partition
 		for i, m := range moves {
 			r.log(slog.LevelInfo, "reassignment started", "topic", m.p.tp.Topic, "partition", m.p.tp.Partition,
@@ -137,7 +139,8 @@ func (r *reassignments) start(moves []move, done func()) {
 			if m.p.known && m.p.state.Leader < 0 { // no new state may follow that would tell of the new order
 				r.tellAllBrokers(m.p)
 			}
-			parts[i], dropped[m.p] = m.p, m.p.unassigned(m.before.Replicas)
+			parts[i] = m.p
+			dropped[m.p] = m.p.unassigned(m.before.Replicas)
 			if len(dropped[m.p]) > 0 || !inSync(m.p) || !m.p.assignment.Reassigning() {
 				waiting = append(waiting, m.p)
 			}
@@ -195,7 +198,10 @@ func inSync(p *partition) bool {
 
 // mayEnd reports whether a partition has a reassignment that need not wait any longer.
 func (r *reassignments) mayEnd(p *partition) bool {
-	return p.assignment.Reassigning() && p.topic.deletion == nil && (inSync(p) || r.onlyFullReplicasLag(p))
+	if !p.assignment.Reassigning() || p.topic.deletion != nil {
+		return false
+	}
+	return inSync(p) || r.onlyFullReplicasLag(p)
 }
 
 // onlyFullReplicasLag reports whether a move waits only for replicas that it keeps, whose disks are full, and risks
@@ -205,14 +211,18 @@ func (r *reassignments) mayEnd(p *partition) bool {
 // fewer copies than before the move. The ISR must also be beyond doubt: if its members are away or have restarted, or
 // an election has just left a single one, a removed replica may have records that they lack.
 func (r *reassignments) onlyFullReplicasLag(p *partition) bool {
-	at, isr, online := &p.assignment, p.state.ISR, r.online(p.tp)
-	if !p.known || p.state.Leader < 0 || len(isr) < 2 || len(at.Adding) < len(at.Removing) {
+	at := &p.assignment
+	isr := p.state.ISR
+	online := r.online(p.tp)
+	hasLeader := p.known && p.state.Leader >= 0
+	if !hasLeader || len(isr) < 2 || len(at.Adding) < len(at.Removing) {
 		return false
 	}
 	target := at.Target()
 	mayLeave := func(id cluster.BrokerID) bool { return !slices.Contains(target, id) || !online(id) || r.bounced(p, id) }
 	awaited := func(id cluster.BrokerID) bool {
-		return !slices.Contains(isr, id) && (slices.Contains(at.Adding, id) || !online(id) || !r.full(p, id))
+		onlyLacksRoom := !slices.Contains(at.Adding, id) && online(id) && r.full(p, id)
+		return !slices.Contains(isr, id) && !onlyLacksRoom
 	}
 	return !slices.ContainsFunc(isr, mayLeave) && !slices.ContainsFunc(target, awaited)
 }
@@ -354,9 +364,12 @@ func (r *reassignments) resume(started []cluster.BrokerID, done func()) {
 		if p.topic.deletion != nil || !p.known {
 			return
 		}
-		moving, removed := p.assignment.Reassigning(), p.unassigned(p.state.ISR)
-		if started == nil && (len(removed) > 0 || (moving && !inSync(p))) {
-			waiting, cancelled[p] = append(waiting, p), removed
+		moving := p.assignment.Reassigning()
+		removed := p.unassigned(p.state.ISR)
+		unfinished := len(removed) > 0 || (moving && !inSync(p))
+		if started == nil && unfinished {
+			waiting = append(waiting, p)
+			cancelled[p] = removed
 		}
 		if r.mayEnd(p) {
 			ready = append(ready, p)
@@ -470,13 +483,16 @@ func (r *reassignments) onAlter(request *kmsg.AlterPartitionAssignmentsRequest) 
 			answer.Partition = part.Partition
 			m, err := r.parseMove(cluster.TopicPartition{Topic: t.Topic, Partition: part.Partition}, part.Replicas)
 			if err != nil {
-				answer.ErrorCode, answer.ErrorMessage = refusal.Code(err), refusal.Message(err)
+				answer.ErrorCode = refusal.Code(err)
+				answer.ErrorMessage = refusal.Message(err)
 			} else {
 				delete(r.zkMoves, m.p.tp)
-				at, number := len(response.Topics), len(answered.Partitions)
+				at := len(response.Topics)
+				number := len(answered.Partitions)
 				m.refuse = func(err error) {
 					refused := &response.Topics[at].Partitions[number]
-					refused.ErrorCode, refused.ErrorMessage = refusal.Code(err), refusal.Message(err)
+					refused.ErrorCode = refusal.Code(err)
+					refused.ErrorMessage = refusal.Message(err)
 				}
 				moves = append(moves, m)
 			}

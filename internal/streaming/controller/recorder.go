@@ -90,7 +90,8 @@ func (r *recorder) record(core *Core, began time.Time, channels map[cluster.Brok
 	if len(wave.elections) == 0 && !takeover && !overdue {
 		return
 	}
-	if takeover || overdue || r.handed%leadersEvery == 0 || len(wave.elections) > leadersAfter {
+	periodic := r.handed%leadersEvery == 0 || len(wave.elections) > leadersAfter
+	if takeover || overdue || periodic {
 		r.list(&wave, core)
 	}
 	told := map[cluster.BrokerID]bool{}
@@ -113,7 +114,8 @@ func (r *recorder) record(core *Core, began time.Time, channels map[cluster.Brok
 // list adds a record of all leaders to the wave.
 func (r *recorder) list(wave *recording, core *Core) {
 	wave.leaders = core.Leaders()
-	r.newcomers, r.listed = false, wave.at
+	r.newcomers = false
+	r.listed = wave.at
 }
 
 // finish queues the last recording of a controller that is about to stop. The returned function
@@ -225,11 +227,13 @@ func (r *recorder) measure(wave *recording) {
 	}
 	for i := range wave.elections {
 		e := &wave.elections[i]
-		since, known := wave.began, true
+		since := wave.began
+		known := true
 		switch e.Cause {
 		case journal.Died, journal.Lost:
 			var first bool
-			if since, known, first = r.absences.since(e.From); !known {
+			since, known, first = r.absences.since(e.From)
+			if !known {
 				since = wave.began // the broker was paused or cut off, for longer than this
 			}
 			if first {
@@ -238,7 +242,8 @@ func (r *recorder) measure(wave *recording) {
 		case journal.Silent, journal.DiskHung, journal.BrokenLink:
 			known = false // only the witnesses know when it began, by other clocks
 		case journal.Leaderless:
-			if since, known = r.leaderless[e.Partition]; !known {
+			since, known = r.leaderless[e.Partition]
+			if !known {
 				continue // leaderless before this term; readers compare the records' times
 			}
 			delete(r.leaderless, e.Partition)
@@ -247,7 +252,8 @@ func (r *recorder) measure(wave *recording) {
 			r.leaderless[e.Partition] = since
 			continue
 		}
-		e.Gap, e.AtLeast = led.Sub(since), late || !known
+		e.Gap = led.Sub(since)
+		e.AtLeast = late || !known
 	}
 }
 

@@ -103,7 +103,7 @@ func (r *requestedElections) check(p *partition, unclean bool) error {
 		return kerr.ElectionNotNeeded
 	case unclean && p.inquiry != nil && inquiry.ExpectsAnswer(r.inquiries.facts(p)): // that replica may have the only copy
 		return refusal.New(kerr.EligibleLeadersNotAvailable, "A running replica of %v has not yet said where its log ends. Try again.", p.tp)
-	case !unclean && p.known && len(p.assignment.Replicas) > 0 && p.state.Leader == p.assignment.Replicas[0]:
+	case !unclean && p.hasPreferredLeader():
 		return kerr.ElectionNotNeeded
 	case !p.known && unclean:
 		return kerr.EligibleLeadersNotAvailable
@@ -113,19 +113,30 @@ func (r *requestedElections) check(p *partition, unclean bool) error {
 	return nil
 }
 
+func (p *partition) hasPreferredLeader() bool {
+	return p.known && len(p.assignment.Replicas) > 0 && p.state.Leader == p.assignment.Replicas[0]
+}
+
 func (r *requestedElections) elect(parts []*partition, unclean bool, each func(outcome), done func()) {
-	why, reason, code, then := preferred, "preferred leader", kerr.PreferredLeaderNotAvailable, done
+	why := preferred
+	reason := "preferred leader"
+	code := kerr.PreferredLeaderNotAvailable
+	then := done
 	if unclean {
-		why, reason, code = forced, "unclean election requested", kerr.EligibleLeadersNotAvailable
+		why = forced
+		reason = "unclean election requested"
+		code = kerr.EligibleLeadersNotAvailable
 		then = func() { r.inquiries.reassignments.complete(parts, done) } // as in inquiries.elect
 	}
 	decide := func(p *partition) (next cluster.PartitionState, ok bool, err error) {
 		if unclean && p.inquiry != nil {
-			if next, ok = r.inquiries.insist(p); ok {
+			next, ok = r.inquiries.insist(p)
+			if ok {
 				return next, true, nil
 			}
 		}
-		if next, ok = r.place(p, why); !ok {
+		next, ok = r.place(p, why)
+		if !ok {
 			err = noLeader(p, code)
 		}
 		return next, ok, err
@@ -145,7 +156,8 @@ func addElectionResult(response *kmsg.ElectLeadersResponse, tp cluster.TopicPart
 		last++
 	}
 	result := kmsg.NewElectLeadersResponseTopicPartition()
-	result.Partition, result.ErrorCode = tp.Partition, refusal.Code(err)
+	result.Partition = tp.Partition
+	result.ErrorCode = refusal.Code(err)
 	result.ErrorMessage = refusal.Message(err)
 	response.Topics[last].Partitions = append(response.Topics[last].Partitions, result)
 }
@@ -168,7 +180,8 @@ func (r *requestedElections) readPreferred(then func()) {
 				parts = append(parts, p)
 			}
 		}
-		postponed, rest := slices.ContainsFunc(parts, func(p *partition) bool { return r.mustDrain(p, preferred) }), then
+		postponed := slices.ContainsFunc(parts, func(p *partition) bool { return r.mustDrain(p, preferred) })
+		rest := then
 		if postponed { // a new controller's work must not wait for a drain
 			rest = nothing
 		}

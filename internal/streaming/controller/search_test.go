@@ -150,7 +150,7 @@ func (s *site) key() string {
 		}
 		key = fmt.Append(key, s.core.ours[m.id])
 		if b := s.core.brokers[m.id]; b != nil {
-			key = fmt.Append(key, b.shuttingDown, b.suspected, b.answered)
+			key = fmt.Append(key, b.shuttingDown, b.refusing, b.answered)
 		}
 		if q := p.inquiry; q != nil {
 			given := q.answers[m.id]

@@ -301,7 +301,8 @@ func (c *Controller) awaitAnswers(ctx context.Context, stopping bool) {
 }
 
 func (c *Controller) awaitChannels(awaited *answersAwaited) {
-	ctx, channels := awaited.ctx, slices.Collect(maps.Values(c.channels))
+	ctx := awaited.ctx
+	channels := slices.Collect(maps.Values(c.channels))
 	if !awaited.stopping {
 		c.runner.Do(func() {
 			for _, channel := range channels {
@@ -423,7 +424,8 @@ func (c *Controller) openChannel(broker *cluster.Broker, post func(Event)) *chan
 		c.logger.Error("broker has no listener for the controller", "broker", broker.ID, "listener", c.config.Listener)
 		return nil
 	}
-	id, epoch := broker.ID, broker.Epoch
+	id := broker.ID
+	epoch := broker.Epoch
 	channel := newChannel(channelConfig{
 		broker: id, brokerEpoch: epoch, endpoint: endpoint, peers: c.config.Peers, settings: c.config.Settings,
 		runner: c.runner, logger: c.logger, absences: &c.absences, post: post,

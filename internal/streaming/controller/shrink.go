@@ -23,7 +23,8 @@ func (m *model) vouches(p *partition, id cluster.BrokerID) bool {
 	if id != m.self && slices.ContainsFunc(p.state.ISR, func(member cluster.BrokerID) bool { return !m.ours[member] }) {
 		return false
 	}
-	b, self := m.brokers[id], m.brokers[m.self]
+	b := m.brokers[id]
+	self := m.brokers[m.self]
 	if b == nil {
 		return false
 	}
@@ -55,12 +56,13 @@ func (m *model) keepISR(p *partition, next *cluster.PartitionState) (write bool)
 // mayHaveFailedFirst reports whether a member that would stay may have gone silent before one that leaves the ISR sooner
 // than in Kafka. Kafka would then keep the other one. A new controller has no word of that if it was cut off itself.
 func (m *model) mayHaveFailedFirst(p *partition, next *cluster.PartitionState, id cluster.BrokerID) bool {
-	reported := slices.ContainsFunc(m.health.Suspect, func(link journal.Silence) bool { return link.Broker == id })
+	reported := slices.ContainsFunc(m.health.RecentLinks, func(link journal.Silence) bool { return link.Broker == id })
 	unknown := len(next.ISR) == 1 && !m.brokers[id].answered
 	leavesEarly := func(member cluster.BrokerID) bool {
 		return !slices.Contains(next.ISR, member) && m.leavesEarly(p, member)
 	}
-	return id != m.self && (reported || unknown) && slices.ContainsFunc(p.state.ISR, leavesEarly)
+	mayBeSilent := id != m.self && (reported || unknown)
+	return mayBeSilent && slices.ContainsFunc(p.state.ISR, leavesEarly)
 }
 
 // beginsListEarly reports whether the next state has a new list of eligible replicas, with one that Kafka would keep in the ISR.
@@ -71,7 +73,7 @@ func (m *model) beginsListEarly(p *partition, next *cluster.PartitionState) bool
 
 // withoutHold returns the state that a partition with a leader would have if its ISR were not held.
 func (e *elections) withoutHold(p *partition) (next cluster.PartitionState, held bool) {
-	if !p.known || p.topic.deletion != nil || !e.hasMemberToDrop(p) || !e.leaderOnline(p) {
+	if !p.exists() || !e.hasMemberToDrop(p) || !e.leaderOnline(p) {
 		return p.state, false
 	}
 	return e.choose(p, usual)

@@ -20,10 +20,13 @@ type partition struct {
 	state      cluster.PartitionState
 	known      bool
 	announced  bool         // this controller has written a state, and told all replicas
-	inquiry    *openInquiry // set while all replicas that could lead are suspect; see inquiry.go
+	inquiry    *openInquiry // set while it needs one; see model.needsInquiry
 	cleared    clearance
 	reprieve   reprieve
 }
+
+// exists reports whether a partition has a state, and its topic is not being deleted.
+func (p *partition) exists() bool { return p.known && p.topic.deletion == nil }
 
 func (p *partition) has(id cluster.BrokerID) bool {
 	return slices.Contains(p.assignment.Replicas, id)
@@ -62,8 +65,8 @@ func (t *topic) assignmentDocument() registry.TopicAssignment {
 	return doc
 }
 
-// broker is a registered broker. It is live unless it is shutting down, unresponsive, or suspected:
-// then its process seems to have died. Only live brokers become leaders and join ISRs. Requests go
+// broker is a registered broker. It is live unless it is shutting down, unresponsive, or refuses
+// connections, as after its death. Only live brokers become leaders and join ISRs. Requests go
 // to all registered brokers.
 type broker struct {
 	cluster.Broker
@@ -71,14 +74,14 @@ type broker struct {
 	lostAt       time.Time // when it stopped being live
 	recoveredAt  time.Time // when its last verdict ended
 	shuttingDown bool
-	suspected    bool
+	refusing     bool
 	unresponsive *journal.UnresponsiveBroker
 	answered     bool                                // this controller has had a response to LeaderAndIsr from it; see vouches
 	full         func(cluster.TopicPartition) bool   // whether a replica's log directory has no room: see spared
 	offline      map[cluster.TopicPartition]struct{} // replicas that the broker cannot serve: see onLeaderAndISR
 }
 
-func (b *broker) live() bool { return !b.shuttingDown && !b.suspected && b.unresponsive == nil }
+func (b *broker) live() bool { return !b.shuttingDown && !b.refusing && b.unresponsive == nil }
 
 // model is the cluster as the controller knows it. Its methods change nothing outside it. Loops
 // that have effects use the sorted keys, so that map order never shows.

@@ -52,7 +52,8 @@ func (c *Controller) replace(event controllerUnresponsive) {
 
 // onHealth uses the brokers again that have recovered, and moves the leaders away from the others.
 func (m *membership) onHealth(summary health.Summary) {
-	before, verdict := m.health.Verdict, summary.Verdict
+	before := m.health.Verdict
+	verdict := summary.Verdict
 	m.health = summary
 	var lost, recovered, hindered []cluster.BrokerID
 	for _, id := range m.brokerIDs() {

@@ -73,11 +73,15 @@ func (d *detector) asked(now time.Time) {
 
 // dialled notes that the question waits for a new connection.
 func (d *detector) dialled() {
-	d.connecting, d.grace = true, min(2*d.handshake, growthMax*d.floor)
+	d.connecting = true
+	d.grace = min(2*d.handshake, growthMax*d.floor)
 }
 
 // failed notes the end of a connection, or of the attempt to make one.
-func (d *detector) failed() { d.connecting, d.grace = false, 0 }
+func (d *detector) failed() {
+	d.connecting = false
+	d.grace = 0
+}
 
 // excuse begins the wait again, because this process is to blame for it.
 func (d *detector) excuse() { d.waited = 0 }
@@ -86,11 +90,22 @@ func (d *detector) excuse() { d.waited = 0 }
 func (d *detector) answered(began, now time.Time) {
 	if d.connecting {
 		d.handshake = now.Sub(began)
-	} else if delay := now.Sub(d.since); d.heard && !d.bystander && delay < d.outage() {
-		d.peak, d.delay = max(d.peak, delay), delay
+	} else if delay := now.Sub(d.since); d.describesLink(delay) {
+		d.peak = max(d.peak, delay)
+		d.delay = delay
 		d.usual = min(delay, d.usual+delay/16)
 	}
-	d.heard, d.since, d.waited, d.silent, d.connecting, d.grace = true, time.Time{}, 0, false, false, 0
+	d.heard = true
+	d.since = time.Time{}
+	d.waited = 0
+	d.silent = false
+	d.connecting = false
+	d.grace = 0
+}
+
+// describesLink reports whether the delay of an answer shows how slow the link is, and not the end of an outage.
+func (d *detector) describesLink(delay time.Duration) bool {
+	return d.heard && !d.bystander && delay < d.outage()
 }
 
 // tick lets one interval pass. After a late tick the wait begins again: an answer may have arrived that this

@@ -2,7 +2,10 @@
 // its network, their process is frozen, or their disk hangs. It has no clock, socket or lock; package witness has those.
 //
 // A session ends late, because its end is expensive. Moving a leader is cheap, and the leader epoch fences the old one.
-// So leaders move early, and sometimes in vain. Nothing here is needed to keep what acks=all has acknowledged.
+// So leaders move early, and sometimes in vain. A wrong verdict costs no record with acks=all. One part protects
+// such records: the order of failures, if a replica has lost power before the others failed.
+//
+// DESIGN.md has every mechanism that decides whether a broker lives or a leader is replaced, also those of other packages.
 //
 //	ping        each broker asks the nearest others for an answer, ten times a second       peer.go
 //	detector    an answer is overdue; the limit follows the delays of the link              detector.go

@@ -34,7 +34,7 @@ type Monitor struct {
 	ticks     int
 	peers     []*Peer           // all other brokers, in the order of View.Ring
 	reports   []journal.Silence // of this broker
-	provenFor int               // ticks for which the last new connection shows that a failover would get its own
+	provenFor int               // ticks for which the last new connection still counts; see canConnect
 	disk      diskWatch
 	position
 
@@ -107,7 +107,8 @@ func NewMonitor(self cluster.BrokerID, listener string, timeout time.Duration) *
 
 // Step is called with a tick in each Interval, and without one when the view has changed.
 func (m *Monitor) Step(now time.Time, view *View, local Local, tick *Tick) Decision {
-	m.out, m.local = Decision{}, local
+	m.out = Decision{}
+	m.local = local
 	if view != m.view {
 		m.follow(now, view)
 	}
@@ -115,7 +116,7 @@ func (m *Monitor) Step(now time.Time, view *View, local Local, tick *Tick) Decis
 		m.ticks++
 		m.provenFor = max(m.provenFor-1, 0)
 		m.watch(now, tick)
-		m.weigh(now)
+		m.gatherEvidence(now)
 		m.report(now, &tick.Disk)
 		m.settleLinks()
 		m.watchOrder()
@@ -131,7 +132,8 @@ func (m *Monitor) Step(now time.Time, view *View, local Local, tick *Tick) Decis
 func (m *Monitor) follow(now time.Time, view *View) {
 	before := m.view
 	m.view = view
-	if m.brokenFor < longest && slices.ContainsFunc(view.Links, func(link journal.Silence) bool { return before.Links.Hears(link.Witness, link.Broker) }) {
+	isNew := func(link journal.Silence) bool { return before.Links.Hears(link.Witness, link.Broker) }
+	if m.brokenFor < longest && slices.ContainsFunc(view.Links, isNew) {
 		m.steadyFor = 0
 	}
 	m.links = slices.DeleteFunc(slices.Clone(m.links), func(link journal.Silence) bool { return view.Links.Hears(link.Witness, link.Broker) })
@@ -143,9 +145,13 @@ func (m *Monitor) follow(now time.Time, view *View) {
 			m.out.Reconnect = append(m.out.Reconnect, endpoint)
 		}
 	}
-	if m.timeout == 0 || view.Broker(m.self) == nil { // between two sessions, the peers stay
-		return
+	if m.timeout > 0 && view.Broker(m.self) != nil { // between two sessions, the peers stay
+		m.replacePeers(now, view)
 	}
+}
+
+// replacePeers keeps the peers whose registration and address are the same, and pings the new ones.
+func (m *Monitor) replacePeers(now time.Time, view *View) {
 	gone := m.peers
 	m.peers = nil
 	for _, b := range view.Ring(m.self) {
@@ -181,13 +187,13 @@ func (m *Monitor) settleLinks() {
 	}
 }
 
-// recentLink stays suspect until a tick, so that followers can connect again and catch up.
+// recentLink stays in Summary.RecentLinks until a tick, so that followers can connect again and catch up.
 type recentLink struct {
 	journal.Silence
 	until int
 }
 
-func (m *Monitor) suspectLinks() Links {
+func (m *Monitor) recentLinks() Links {
 	links := slices.Clone(m.view.Links)
 	for _, r := range m.recent {
 		if links.Hears(r.Witness, r.Broker) {
@@ -209,15 +215,15 @@ func (m *Monitor) freeClients() {
 		m.silentFor[found.Epoch] = ticks
 		if found.Broker == m.self {
 			m.out.FreeClients = ticks == settled
-		} else if found.Cause() == journal.Silent && ticks == settled+m.turn() {
+		} else if found.Cause() == journal.Silent && ticks == settled+m.stagger() {
 			m.out.FreeReaders = true
 		}
 	}
 }
 
-// turn lets every second responsive broker wait for some ticks. A client that loses all its connections at once takes
-// the cluster for down.
-func (m *Monitor) turn() int {
+// stagger returns for how many ticks this broker keeps its consumers longer. Every second responsive broker does, because
+// a client that loses all its connections at the same time reports that the cluster is down.
+func (m *Monitor) stagger() int {
 	lower := 0
 	for _, b := range m.view.Brokers {
 		if b.ID < m.self && m.view.Verdict.Of(b.Epoch) == nil {
@@ -230,8 +236,9 @@ func (m *Monitor) turn() int {
 // tellController holds news back while another broker should take the controller's role. A controller that is deposed just
 // after it has moved leaders cannot write that to the journal, and nothing then proves that no record was lost.
 func (m *Monitor) tellController(now time.Time) {
-	next := Summary{Verdict: m.ownVerdict(), Suspect: m.suspectLinks(), Order: m.order()}
-	if m.brokenFor > longest+settled || m.view.bestController(m.self) {
+	next := Summary{Verdict: m.ownVerdict(), RecentLinks: m.recentLinks(), Order: m.order()}
+	takeoverOverdue := m.brokenFor > longest+settled
+	if takeoverOverdue || m.view.bestController(m.self) {
 		next.Links = m.links
 	}
 	if next.Verdict.Of(m.local.Epoch) == nil && m.confirms == nil {
@@ -239,16 +246,15 @@ func (m *Monitor) tellController(now time.Time) {
 	} else if m.namedAt.IsZero() {
 		m.namedAt = now
 	}
-	same := func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Replicas == b.Replicas }
-	known := slices.EqualFunc(m.told.Verdict, next.Verdict, same) && m.told.Links.equal(next.Links) && m.told.Suspect.equal(next.Suspect) &&
-		slices.Equal(m.told.Order, next.Order)
-	if !known && !now.Before(m.namedAt.Add(m.timeout)) {
-		m.told, m.out.Summary = next, new(next)
+	mayBeDeposed := now.Before(m.namedAt.Add(m.timeout))
+	if !next.equal(&m.told) && !mayBeDeposed {
+		m.told = next
+		m.out.Summary = new(next)
 	}
 }
 
 // replaceController gives the role to a broker with the fewest broken links: leaders change their ISRs only through a
-// controller that they reach. The word of other brokers counts later than the controller's own.
+// controller that they reach.
 func (m *Monitor) replaceController(now time.Time) {
 	v := m.view
 	if self := v.Broker(m.self); self == nil || self.Epoch != m.local.Epoch {
@@ -266,12 +272,23 @@ func (m *Monitor) replaceController(now time.Time) {
 		return
 	}
 	for _, b := range v.Brokers {
-		due := m.brokenFor >= longest || slices.ContainsFunc(m.links, func(link journal.Silence) bool { return link.Witness == b.ID })
-		mayControl := b.ID == m.local.Controller || m.local.Untold
-		if due && mayControl && m.links.Count(b.ID) > v.Links.Count(m.self) && m.connects(now) {
+		if !m.hasWorseLinks(b.ID) {
+			continue
+		}
+		m.tryConnections(now)
+		if m.canConnect() {
 			m.out.Worse = append(m.out.Worse, b.Epoch)
 		}
 	}
+}
+
+// hasWorseLinks reports whether a broker may be the controller, and has more broken links than this one. A link that it
+// has reported itself counts as soon as it has settled. Those that only others have reported count after 3 s.
+func (m *Monitor) hasWorseLinks(id cluster.BrokerID) bool {
+	mayControl := id == m.local.Controller || m.local.Untold
+	admitted := slices.ContainsFunc(m.links, func(link journal.Silence) bool { return link.Witness == id })
+	due := admitted || m.brokenFor >= longest
+	return mayControl && due && m.links.Count(id) > m.view.Links.Count(m.self)
 }
 
 func (m *Monitor) note(level int, message string, args ...any) {

@@ -138,7 +138,7 @@ func TestALinkIsSuspectFromItsReportUntilFollowersHaveCaughtUp(t *testing.T) {
 		{"23", longest, 1, 1}, {"", settled, 0, 1}, {"", longest, 0, 0},
 	} {
 		f.cut = pairs(step.cut)
-		if f.run(step.ticks); len(told.Links) != step.broken || len(told.Suspect) != step.suspect {
+		if f.run(step.ticks); len(told.Links) != step.broken || len(told.RecentLinks) != step.suspect {
 			t.Errorf("after step %d: %+v", i, told)
 		}
 	}

@@ -33,18 +33,21 @@ type Peer struct {
 	Address cluster.Endpoint
 
 	detector
-	open, pinging, dialling, gone bool
-	pingedAt, dialledAt           time.Time
-	patience                      time.Duration // added to the timeout of the next attempt to connect
-	answer                        Answer        // the last one
-	listedAt                      time.Time     // of the last ping whose answer has listed this broker
+	open                bool // it has a connection
+	pinging             bool // a ping on that connection has no answer yet
+	dialling            bool // an attempt to connect is in progress
+	gone                bool // its registration has ended
+	pingedAt, dialledAt time.Time
+	patience            time.Duration // added to the timeout of the next attempt to connect
+	answer              Answer        // the last one
+	listedAt            time.Time     // of the last ping whose answer has listed this broker
 
 	// These are from the last tick.
-	near     bool
+	near     bool // this broker is one of its witnesses
 	unheard  bool // it is silent, or sends no records
 	stalled  bool // it answers pings, but sends no records
 	downFor  int  // ticks in a row at which it was unheard, or asked to be reported
-	reported bool
+	reported bool // by this broker
 }
 
 // Answer is what a peer says to a ping. A broker without its ensemble asks for the list of brokers instead.
@@ -72,48 +75,73 @@ func newPeer(b cluster.Broker, address cluster.Endpoint, floor time.Duration) *P
 
 // watch lets a tick pass for all peers, and pings those whose turn it is.
 func (m *Monitor) watch(now time.Time, tick *Tick) {
-	witnesses, alarm := 0, false
+	nearer := 0    // the peers so far that run, and so are witnesses of the next ones, too
+	alarm := false // a peer is about to be reported
 	for _, p := range m.peers {
-		// A link that stays broken says nothing new of the broker, and must not undo the damping of other links.
-		p.reportedByOther = m.brokenFor < 2*settled && slices.ContainsFunc(m.view.Links, func(link journal.Silence) bool {
-			return link.Broker == p.ID && link.Witness != m.self
-		})
-		p.tick(m.interval, tick.Late)
-		stalled := !p.silent && tick.Stalled(p.ID)
-		if stalled && !p.stalled { // the stall could last until TCP tries again, or a firewall has forgotten the connection
-			m.out.Reconnect = append(m.out.Reconnect, p.Address)
-		}
-		notStarting := !p.heard && journal.Confirmed(m.view.Reports, p.Epoch)
-		p.stalled, p.unheard, p.near = stalled, p.silent || stalled || notStarting, witnesses < WitnessesMax
-		p.bystander = !p.near && m.view.Verdict.Of(p.Epoch) != nil
-		p.downFor++
-		if !p.unheard && !p.answer.Isolated {
-			p.downFor = 0
-		}
+		p.near = nearer < WitnessesMax
+		m.observe(p, tick)
 		if p.Ours && p.downFor == 0 {
-			witnesses++
+			nearer++
 		}
-		p.answer.Unlisted = p.answer.Unlisted && !m.local.Connected
-		alarm = alarm || (p.heard && !p.silent && p.nearlyOverdue(m.interval))
+		aboutToFail := p.heard && !p.silent && p.nearlyOverdue(m.interval)
+		alarm = alarm || aboutToFail
 	}
 	for i, p := range m.peers {
-		if p.near || alarm || p.downFor > 0 || !p.open || p.reportedByOther || tick.Awaited(p.ID) || (m.ticks+i)%longest == 0 {
+		farTurn := (m.ticks+i)%longest == 0
+		routine := p.near || farTurn
+		inDoubt := p.downFor > 0 || !p.open || p.reportedByOther
+		needed := routine || inDoubt || alarm
+		if needed || tick.Awaited(p.ID) {
 			m.ask(now, p)
 		}
 	}
 	if alarm {
-		m.connects(now) // so that no report has to wait for it
+		m.tryConnections(now) // so that no report has to wait for that
+	}
+}
+
+// observe lets a tick pass for one peer.
+func (m *Monitor) observe(p *Peer, tick *Tick) {
+	// A link that stays broken says nothing new of the broker, and must not undo the damping of other links.
+	linksAreFresh := m.brokenFor < 2*settled
+	ofOtherWitness := func(link journal.Silence) bool { return link.Broker == p.ID && link.Witness != m.self }
+	p.reportedByOther = linksAreFresh && slices.ContainsFunc(m.view.Links, ofOtherWitness)
+	p.tick(m.interval, tick.Late)
+
+	stalled := !p.silent && tick.Stalled(p.ID)
+	if stalled && !p.stalled { // the stall could last until TCP tries again, or a firewall has forgotten the connection
+		m.out.Reconnect = append(m.out.Reconnect, p.Address)
+	}
+	p.stalled = stalled
+	// A peer that has never answered gets FirstAnswer to start, unless it says itself that no ping reaches it.
+	knownUnreachable := !p.heard && journal.Confirmed(m.view.Reports, p.Epoch)
+	p.unheard = p.silent || stalled || knownUnreachable
+	p.bystander = !p.near && m.view.Verdict.Of(p.Epoch) != nil
+	if p.unheard || p.answer.Isolated {
+		p.downFor++
+	} else {
+		p.downFor = 0
+	}
+	if m.local.Connected { // the ensemble knows better whether the session lives
+		p.answer.Unlisted = false
 	}
 }
 
 // ask sends the next ping. A connection that seems dead stays until there is a new one: it may be all that works.
 func (m *Monitor) ask(now time.Time, p *Peer) {
-	switch {
-	case p.open && !p.pinging:
+	if p.open && !p.pinging {
 		p.asked(now)
-		p.pinging, p.pingedAt = true, now
+		p.pinging = true
+		p.pingedAt = now
 		m.out.Ping = append(m.out.Ping, p)
-	case p.needsConnection(now) && m.dial(now, p, p.heard && !p.silent) && !p.open:
+		return
+	}
+	if !p.needsConnection(now) {
+		return
+	}
+	urgent := p.heard && !p.silent // its connection has only just ended, and the wait for its answer runs
+	began := m.dial(now, p, urgent)
+	if began && !p.open {
 		p.asked(now)
 		p.dialled()
 	}
@@ -124,42 +152,55 @@ func (p *Peer) needsConnection(now time.Time) bool {
 	return !p.open || (p.silent && now.Sub(p.pingedAt) > p.outage())
 }
 
-// dial reports whether it has begun an attempt.
+// dial begins an attempt to connect, and reports whether it has. Unless it is urgent, attempts are a second apart.
 func (m *Monitor) dial(now time.Time, p *Peer, urgent bool) bool {
 	pause := settled * m.interval
 	if p.dialling || (!urgent && now.Sub(p.dialledAt) < pause-m.interval) {
 		return false
 	}
-	p.dialling, p.dialledAt = true, now
-	m.out.Dial = append(m.out.Dial, Dial{p, outageAfter*p.limit() + p.handshake + p.patience + pause})
+	p.dialling = true
+	p.dialledAt = now
+	timeout := outageAfter*p.limit() + p.handshake + p.patience + pause
+	m.out.Dial = append(m.out.Dial, Dial{p, timeout})
 	return true
 }
 
-// connects reports whether a new connection has just worked, and otherwise tries some. Open connections outlast a changed
-// password or an expired certificate, but a failover needs new ones. It would stop partitions that a pause only delays.
-func (m *Monitor) connects(now time.Time) bool {
+// canConnect reports whether a new connection has just worked. Open connections outlast a changed password or an expired
+// certificate, but a failover needs new ones. Without them, it would stop partitions that a pause only delays.
+func (m *Monitor) canConnect() bool { return m.provenFor > 0 }
+
+// tryConnections dials some peers that answer, unless canConnect holds already.
+func (m *Monitor) tryConnections(now time.Time) {
+	if m.canConnect() {
+		return
+	}
 	tried := 0
 	for _, p := range m.peers {
-		if m.provenFor == 0 && tried < WitnessesMax && m.hears(p) {
+		if tried < WitnessesMax && m.hears(p) {
 			m.dial(now, p, false)
 			tried++
 		}
 	}
-	return m.provenFor > 0
 }
 
+// hears reports whether a peer's answers are on time.
 func (m *Monitor) hears(p *Peer) bool { return p.heard && !p.unheard && !p.nearlyOverdue(m.interval) }
 
 // Dialled notes a new connection, and whether the brokers' user has its right there. If it returns true, the connection
 // replaces the peer's, and needs a ping.
 func (m *Monitor) Dialled(now time.Time, p *Peer, allowed bool) (keep bool) {
-	p.dialling, p.patience = false, 0
+	p.dialling = false
+	p.patience = 0
 	if allowed {
 		m.provenFor = settled
 	}
-	if keep = !p.gone && p.needsConnection(now); keep {
+	keep = !p.gone && p.needsConnection(now)
+	if keep {
 		p.asked(now)
-		p.open, p.pinging, p.connecting, p.pingedAt = true, true, true, now
+		p.open = true
+		p.pinging = true
+		p.connecting = true
+		p.pingedAt = now
 	}
 	return keep
 }
@@ -167,7 +208,8 @@ func (m *Monitor) Dialled(now time.Time, p *Peer, allowed bool) (keep bool) {
 // DialFailed ends an attempt. A slow one has reached the peer, and had too little time for the handshake. One that this
 // process has closed is not held against the peer.
 func (m *Monitor) DialFailed(d Dial, slow, closedHere bool) {
-	d.dialling, d.patience = false, 0
+	d.dialling = false
+	d.patience = 0
 	if slow {
 		d.patience = min(2*d.Timeout, minute/2*m.interval)
 	}
@@ -178,7 +220,8 @@ func (m *Monitor) DialFailed(d Dial, slow, closedHere bool) {
 
 // Failed notes the end of the peer's connection.
 func (p *Peer) Failed(closedHere bool) {
-	p.open, p.pinging = false, false
+	p.open = false
+	p.pinging = false
 	p.failed()
 	if closedHere {
 		p.excuse()
@@ -188,7 +231,8 @@ func (p *Peer) Failed(closedHere bool) {
 // Answered ends a ping.
 func (p *Peer) Answered(now time.Time, answer Answer) {
 	p.answered(p.dialledAt, now)
-	p.pinging, p.answer = false, answer
+	p.pinging = false
+	p.answer = answer
 	if answer.Listed {
 		p.listedAt = p.pingedAt
 	}

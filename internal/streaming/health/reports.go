@@ -15,7 +15,8 @@ func (m *Monitor) report(now time.Time, disk *Disk) {
 	}
 	reports := slices.Concat(m.reportPeers(now), m.reportDisk(now, disk), m.confirmation(now))
 	if !slices.EqualFunc(m.reports, reports, journal.Silence.Same) {
-		m.reports, m.out.Reports = reports, new(reports)
+		m.reports = reports
+		m.out.Reports = new(reports)
 	}
 }
 
@@ -24,15 +25,18 @@ func (m *Monitor) report(now time.Time, disk *Disk) {
 func (m *Monitor) reportPeers(now time.Time) (reports []journal.Silence) {
 	votes := m.evidence.mayVote()
 	for i, p := range m.peers {
-		unexplained := (p.stalled || p.downFor >= ticksPerTimeout) && m.view.Verdict.Of(p.Epoch) == nil
-		concerned := p.downFor > 0 && (i < WitnessesMax || (p.reported && p.near) || (votes && (p.near || unexplained)))
+		concerned := m.concerns(i, p, votes)
 		report := journal.Silence{Witness: m.self, Broker: p.ID, BrokerEpoch: p.Epoch, Since: now}
 		if p.silent {
 			report.Since = p.since
 		}
-		report.Follower = !p.near || (!votes && !slices.ContainsFunc(m.reports, report.Same))
+		votedBefore := slices.ContainsFunc(m.reports, report.Same)
+		report.Follower = !p.near || (!votes && !votedBefore)
 		before := p.reported
-		p.reported = concerned && (before || !p.heard || m.mayReport(now, p.Epoch))
+		p.reported = concerned
+		if concerned && !before && p.heard {
+			p.reported = m.mayReport(now, p.Epoch)
+		}
 		if p.reported {
 			reports = append(reports, report)
 		}
@@ -52,21 +56,46 @@ func (m *Monitor) reportPeers(now time.Time) (reports []journal.Silence) {
 	return reports
 }
 
+// concerns reports whether this broker has to report the peer at a place in its ring.
+func (m *Monitor) concerns(place int, p *Peer, votes bool) bool {
+	switch {
+	case p.downFor == 0:
+		return false
+	case place < WitnessesMax: // it is near, whichever peers run
+		return true
+	case p.near: // because nearer ones are down. If this broker is cut off, that holds for all
+		return votes || p.reported
+	}
+	lasts := p.stalled || p.downFor >= ticksPerTimeout
+	return votes && lasts && m.view.Verdict.Of(p.Epoch) == nil
+}
+
 // mayReport reports whether a failover would get its connections, or no peer is left to try. Another witness's report
-// counts as a proof.
+// counts as a proof. Otherwise it tries connections, so that a later tick has one.
 func (m *Monitor) mayReport(now time.Time, epoch cluster.BrokerEpoch) bool {
-	return m.view.Reported(epoch) || m.connects(now) || !slices.ContainsFunc(m.peers, func(p *Peer) bool { return p.heard && !p.unheard })
+	if m.view.Reported(epoch) {
+		return true
+	}
+	m.tryConnections(now)
+	answers := func(p *Peer) bool { return p.heard && !p.unheard }
+	return m.canConnect() || !slices.ContainsFunc(m.peers, answers)
 }
 
 // reportDisk returns this broker's report of a log directory that hangs or is full.
 func (m *Monitor) reportDisk(now time.Time, disk *Disk) []journal.Silence {
 	at := slices.IndexFunc(m.reports, func(r journal.Silence) bool { return r.Broker == m.self && !r.Follower })
 	hungBefore := at >= 0 && m.reports[at].Full == ""
-	mayFailOver := hungBefore || (disk.WriteFor >= settled-2 && m.mayReport(now, m.local.Epoch))
-	hung := m.disk.hangs(disk, m.interval) && mayFailOver
+	mayFailOver := hungBefore
+	if !hungBefore && disk.WriteFor >= settled-2 { // two ticks before a write hangs, so that the connections are tried by then
+		mayFailOver = m.mayReport(now, m.local.Epoch)
+	}
+	hangs := m.disk.hangs(disk, m.interval)
+	hung := hangs && mayFailOver
 	report := journal.Silence{Witness: m.self, Broker: m.self, BrokerEpoch: m.local.Epoch, Since: now, Directory: disk.FullDirectory, Full: disk.Full}
 	if hung {
-		report.Since, report.Directory, report.Full = now.Add(-time.Duration(disk.WriteFor)*m.interval), disk.Directory, ""
+		report.Since = now.Add(-time.Duration(disk.WriteFor) * m.interval)
+		report.Directory = disk.Directory
+		report.Full = ""
 	}
 	switch {
 	case hungBefore && !hung:

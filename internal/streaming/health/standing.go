@@ -34,8 +34,9 @@ type position struct {
 	pong     Answer
 	confirms *journal.UnresponsiveBroker // see confirmation
 
-	unpingedFor, unreportedFor int // ticks in a row
-	oneWayFor                  int // ticks at which others reached it, since it has heard none of them
+	unpingedFor   int // ticks since the last ping of another broker
+	unreportedFor int // ticks since a witness last had a report of this broker
+	oneWayFor     int // ticks at which others reached it, since it has heard none of them
 	// returning is for how many ticks it stays excluded after the verdict. In that time the controller tells it what it
 	// leads no longer. While a witness still reports it, that may take another controller.
 	returning int
@@ -63,8 +64,8 @@ func (m *Monitor) Pinged() Answer {
 	return m.pong
 }
 
-// weigh lets a tick pass for the position.
-func (m *Monitor) weigh(now time.Time) {
+// gatherEvidence lets a tick pass for the position.
+func (m *Monitor) gatherEvidence(now time.Time) {
 	e := evidence{connected: m.local.Connected, peers: len(m.peers), listedAt: now}
 	for _, p := range m.peers {
 		if p.unheard {
@@ -83,7 +84,8 @@ func (m *Monitor) weigh(now time.Time) {
 		}
 		e.unlisted = e.unlisted || p.answer.Unlisted
 	}
-	if slices.ContainsFunc(m.reports, func(r journal.Silence) bool { return !slices.ContainsFunc(m.view.Reports, r.Same) }) {
+	unstored := func(r journal.Silence) bool { return !slices.ContainsFunc(m.view.Reports, r.Same) }
+	if slices.ContainsFunc(m.reports, unstored) {
 		e.unstoredFor = m.evidence.unstoredFor + 1
 	}
 	if !e.hasEnsemble() && e.hearsFew() {
@@ -102,32 +104,48 @@ func (m *Monitor) weigh(now time.Time) {
 		m.oneWayFor = 0
 	}
 	m.unpingedFor++
-	m.evidence, m.returning = e, max(m.returning-1, 0)
+	m.evidence = e
+	m.returning = max(m.returning-1, 0)
 }
 
 // conclude decides the status, and the answer to pings.
 func (m *Monitor) conclude() {
-	v, e := m.view, &m.evidence
-	found, controller := v.Verdict.Of(m.local.Epoch), v.Broker(m.local.Controller)
-	if found != nil || m.staysExcluded() || m.resignsUntold() {
+	if m.view.Verdict.Of(m.local.Epoch) != nil || m.staysExcluded() || m.resignsUntold() {
 		m.returning = longest
-	} else if !v.Reported(m.local.Epoch) {
+	} else if !m.view.Reported(m.local.Epoch) {
 		m.returning = min(m.returning, ticksPerTimeout)
 	}
-	status := Status{Standing: e.standing(m.returning > 0, controller == nil || controller.Ours), Contested: m.contested()}
-	untold := e.peers > 1 && (m.local.Untold || !v.Links.Hears(m.local.Controller, m.self)) // it could be replaced unawares
+	status := m.status()
+	m.pong = Answer{Isolated: m.asksForReport(status.Standing), DiskHung: m.disk.hung}
+	if status.Standing != m.standing && max(status.Standing, m.standing) >= cluster.Isolated {
+		m.note(warning, "standing in the cluster changed", "from", m.standing, "to", status.Standing)
+	}
+	m.standing = status.Standing
+	m.out.Status = status
+}
+
+func (m *Monitor) status() Status {
+	e := &m.evidence
+	controller := m.view.Broker(m.local.Controller)
+	verdictsCount := controller == nil || controller.Ours // Apache's controllers do not read them
+	status := Status{Standing: e.standing(m.returning > 0, verdictsCount), Contested: m.contested()}
+	// If the controller cannot reach this broker, it could replace it without telling it.
+	missesController := m.local.Untold || !m.view.Links.Hears(m.local.Controller, m.self)
+	untold := e.peers > 1 && missesController
 	if untold {
 		status.Standing = max(status.Standing, cluster.Doubtful)
 	}
 	if status.Standing == cluster.Doubtful {
-		status.Unopposed = e.unopposedFor >= longest && !v.Reported(m.local.Epoch)
-		status.Supported = m.returning == 0 && !untold && e.peers > 0 && 2*e.silent <= e.peers
-		if m.timeout > 0 && !e.connected && (e.peers == 0 || e.silent < e.peers) {
+		status.Unopposed = e.unopposedFor >= longest && !m.view.Reported(m.local.Epoch)
+		status.Supported = m.returning == 0 && !untold && e.hearsMajority()
+		hearsAny := e.peers == 0 || e.silent < e.peers
+		if m.timeout > 0 && !e.connected && hearsAny {
 			status.ListedAt = e.listedAt
 		}
 	}
 	for _, p := range m.peers {
-		status.Lease, status.RoundTrip = m.timeout, max(status.RoundTrip, p.usual)
+		status.Lease = m.timeout
+		status.RoundTrip = max(status.RoundTrip, p.usual)
 		if p.unheard {
 			status.Silent = append(status.Silent, p.ID)
 		}
@@ -135,23 +153,34 @@ func (m *Monitor) conclude() {
 			status.Untold = append(status.Untold, p.ID)
 		}
 	}
-	// Peers that have just woken answer sooner, and must not report a broker whose ensemble was frozen with them.
-	// After a cut, their pings can arrive a second before its own do. Its verdict must not end in between.
-	cut := (status.Standing == cluster.Isolated && !e.connected) || (found != nil && found.Cause() == journal.Silent)
-	m.pong = Answer{Isolated: (cut && e.hearsNobody()) || m.oneWayFor >= ticksPerTimeout, DiskHung: m.disk.hung}
-	if status.Standing != m.standing && max(status.Standing, m.standing) >= cluster.Isolated {
-		m.note(warning, "standing in the cluster changed", "from", m.standing, "to", status.Standing)
+	return status
+}
+
+// asksForReport decides Answer.Isolated: other brokers reach this one, but it reaches none of them.
+func (m *Monitor) asksForReport(standing cluster.Standing) bool {
+	if m.oneWayFor >= ticksPerTimeout {
+		return true
 	}
-	m.standing, m.out.Status = status.Standing, status
+	cutOff := standing == cluster.Isolated && !m.evidence.connected
+	// After a cut, their pings can arrive a second before its own do. Its verdict must not end in between.
+	found := m.view.Verdict.Of(m.local.Epoch)
+	foundSilent := found != nil && found.Cause() == journal.Silent
+	// If its peers and the ensemble were frozen together, the peers answer first when they wake. They must not report it.
+	return (cutOff || foundSilent) && m.evidence.hearsNobody()
 }
 
 // contested reports whether the links to several responsive brokers seem broken, or that to the controller. A late
 // answer is enough: on a busy machine, a silence is reported only after seconds.
 func (m *Monitor) contested() bool {
-	cut := slices.DeleteFunc(slices.Clone(m.peers), func(p *Peer) bool {
-		return m.view.Verdict.Of(p.Epoch) != nil || (m.hears(p) && p.waited < m.timeout && m.view.Links.Hears(p.ID, m.self))
-	})
-	return len(cut) > 1 || (len(cut) == 1 && len(m.peers) > 1 && cut[0].ID == m.local.Controller)
+	var cut []cluster.BrokerID
+	for _, p := range m.peers {
+		linkWorks := m.hears(p) && p.waited < m.timeout && m.view.Links.Hears(p.ID, m.self)
+		if !linkWorks && m.view.Verdict.Of(p.Epoch) == nil {
+			cut = append(cut, p.ID)
+		}
+	}
+	cutFromController := len(m.peers) > 1 && slices.Contains(cut, m.local.Controller)
+	return len(cut) > 1 || cutFromController
 }
 
 // staysExcluded reports whether the cause of this broker's exclusion lasts. The verdict also ends when too few other
@@ -170,13 +199,17 @@ func (m *Monitor) staysExcluded() bool {
 // coordinator may be on that disk, and pass the report on, but show no change. As in Judge, half of the brokers must work.
 func (m *Monitor) resignsUntold() bool {
 	e := &m.evidence
-	return m.disk.hung && e.connected && !e.hasEnsemble() && 2*e.working > e.peers
+	ensembleHangs := e.connected && !e.hasEnsemble()
+	return m.disk.hung && ensembleHangs && 2*e.working > e.peers
 }
 
 // hasEnsemble does not rely on the connection alone. A member that is cut off with this broker keeps it for seconds.
 func (e *evidence) hasEnsemble() bool { return e.connected && e.unstoredFor < settled }
 
 func (e *evidence) hearsNobody() bool { return e.peers > 1 && e.silent == e.peers }
+
+// hearsMajority counts this broker, too.
+func (e *evidence) hearsMajority() bool { return e.peers > 0 && 2*e.silent <= e.peers }
 
 func (e *evidence) hearsFew() bool { return e.peers > 1 && 2*e.silent > e.peers }
 
@@ -196,10 +229,10 @@ func (e *evidence) fitToControl() bool {
 	return e.connected && (e.peers <= 1 || 2*(e.silent-e.reported) <= e.peers-e.reported)
 }
 
-// standing decides whether this broker may have been replaced. Apache's controllers do not heed a verdict.
-func (e *evidence) standing(unresponsive, heeded bool) cluster.Standing {
+// standing decides whether this broker may have been replaced.
+func (e *evidence) standing(unresponsive, verdictsCount bool) cluster.Standing {
 	switch {
-	case unresponsive && heeded, e.unlisted:
+	case unresponsive && verdictsCount, e.unlisted:
 		return cluster.Excluded
 	case !e.hasEnsemble() && e.hearsNobody(), e.cutOffFor >= settled:
 		return cluster.Isolated

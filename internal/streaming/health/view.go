@@ -23,23 +23,39 @@ type View struct {
 type Summary struct {
 	Verdict journal.Verdict
 	Links   Links
-	// Suspect also has the links that have just broken or returned, beyond which a follower may lack records. They move no
+	// RecentLinks also has the links that have just broken or returned, beyond which a follower may lack records. They move no
 	// leader, but are a reason to leave one where it is.
-	Suspect Links
-	Order   Order
+	RecentLinks Links
+	Order       Order
 }
 
 // Judge makes a view of the registrations and the reports.
 func Judge(brokers []cluster.Broker, reports []journal.Silence) *View {
 	v := &View{Brokers: brokers, Reports: reports, Summary: Summary{Verdict: verdictOn(brokers, reports)}}
-	responsive := func(b *cluster.Broker) bool { return b != nil && v.Verdict.Of(b.Epoch) == nil }
 	for _, report := range reports {
-		other := v.Broker(report.Broker)
-		if report.Witness != report.Broker && responsive(v.Broker(report.Witness)) && responsive(other) && other.Epoch == report.BrokerEpoch {
+		if v.showsBrokenLink(report) {
 			v.Links = append(v.Links, report)
 		}
 	}
 	return v
+}
+
+// showsBrokenLink reports whether one responsive broker reports the present registration of another.
+func (v *View) showsBrokenLink(report journal.Silence) bool {
+	responsive := func(b *cluster.Broker) bool { return b != nil && v.Verdict.Of(b.Epoch) == nil }
+	witness := v.Broker(report.Witness)
+	other := v.Broker(report.Broker)
+	if witness == other || !responsive(witness) || !responsive(other) {
+		return false
+	}
+	return other.Epoch == report.BrokerEpoch
+}
+
+// equal reports whether the controller has no reason to look at another summary.
+func (s *Summary) equal(other *Summary) bool {
+	same := func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Replicas == b.Replicas }
+	sameLinks := s.Links.equal(other.Links) && s.RecentLinks.equal(other.RecentLinks)
+	return sameLinks && slices.EqualFunc(s.Verdict, other.Verdict, same) && slices.Equal(s.Order, other.Order)
 }
 
 // verdictOn decides which of the registered brokers, ordered by id, are unresponsive. All brokers and tools read
@@ -56,44 +72,16 @@ func Judge(brokers []cluster.Broker, reports []journal.Silence) *View {
 func verdictOn(brokers []cluster.Broker, reports []journal.Silence) journal.Verdict {
 	var silent, failed, full journal.Verdict
 	for i := range brokers {
-		b := &brokers[i]
-		found := journal.UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, KeepsLeaders: !b.Ours}
-		var disk *journal.Silence
-		var times []time.Time
-		witnesses := 0
-		for j := range brokers {
-			if j != i && brokers[j].Ours { // Apache's brokers watch nobody
-				witnesses++
-			}
-			at := slices.IndexFunc(reports, func(r journal.Silence) bool {
-				return r.Witness == brokers[j].ID && r.BrokerEpoch == b.Epoch && !r.Follower
-			})
-			switch {
-			case at < 0:
-			case j == i:
-				disk = &reports[at]
-			default:
-				found.Witnesses, times = append(found.Witnesses, brokers[j].ID), append(times, reports[at].Since)
-			}
-		}
-		group, votes := min(witnesses, WitnessesMax)+1, len(found.Witnesses)
-		if votes > 0 && journal.Confirmed(reports, b.Epoch) {
-			votes++
-		}
+		found, named := judgeOne(&brokers[i], brokers, reports)
 		switch {
-		case 2*votes > group:
-			// The first report may be from a witness that was cut off itself. This one completed the majority.
-			slices.SortFunc(times, time.Time.Compare)
-			found.Since = times[min(group/2, len(times)-1)]
-			silent, failed = append(silent, found), append(failed, found)
-		case disk != nil:
-			found = journal.UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory, Replicas: disk.Full}
-			found.Full = disk.Full != ""
-			if found.Full {
-				full = append(full, found)
-			} else {
-				failed = append(failed, found)
-			}
+		case !named:
+		case found.Full:
+			full = append(full, found)
+		case found.Cause() == journal.Silent:
+			silent = append(silent, found)
+			failed = append(failed, found)
+		default:
+			failed = append(failed, found)
 		}
 	}
 	confirming := slices.DeleteFunc(slices.Clone(silent), func(u journal.UnresponsiveBroker) bool { return !journal.Confirmed(reports, u.Epoch) })
@@ -103,6 +91,48 @@ func verdictOn(brokers []cluster.Broker, reports []journal.Silence) journal.Verd
 		}
 	}
 	return full
+}
+
+// judgeOne decides whether a majority of its group reports a broker, or the broker itself reports its disk.
+func judgeOne(b *cluster.Broker, brokers []cluster.Broker, reports []journal.Silence) (_ journal.UnresponsiveBroker, named bool) {
+	voteOf := func(witness cluster.BrokerID) int {
+		return slices.IndexFunc(reports, func(r journal.Silence) bool { return r.Witness == witness && r.BrokerEpoch == b.Epoch && !r.Follower })
+	}
+	silent := journal.UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, KeepsLeaders: !b.Ours}
+	var times []time.Time
+	witnesses := 0
+	for i := range brokers {
+		other := &brokers[i]
+		if other.ID == b.ID {
+			continue
+		}
+		if other.Ours { // Apache's brokers watch no other broker
+			witnesses++
+		}
+		if at := voteOf(other.ID); at >= 0 {
+			silent.Witnesses = append(silent.Witnesses, other.ID)
+			times = append(times, reports[at].Since)
+		}
+	}
+	group := min(witnesses, WitnessesMax) + 1
+	votes := len(silent.Witnesses)
+	if votes > 0 && journal.Confirmed(reports, b.Epoch) {
+		votes++
+	}
+	if 2*votes > group {
+		// The first report may be from a witness that was cut off itself. This one completed the majority.
+		slices.SortFunc(times, time.Time.Compare)
+		silent.Since = times[min(group/2, len(times)-1)]
+		return silent, true
+	}
+	at := voteOf(b.ID)
+	if at < 0 {
+		return journal.UnresponsiveBroker{}, false
+	}
+	disk := &reports[at]
+	return journal.UnresponsiveBroker{
+		Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory, Replicas: disk.Full, Full: disk.Full != "",
+	}, true
 }
 
 // Broker returns a registration, or nil.

@@ -84,7 +84,8 @@ func (a *assessment) isContradicted(r *replica, candidates []*replica, deleted c
 // lacksCommitted reports whether a candidate lacks a record that a member's log knows to be committed. After an unclean
 // election, the records of two logs can both have been committed. Then the later epoch counts, or membership.
 func lacksCommitted(r *replica, member *Log) bool {
-	committed, epoch := member.Tail.Committed, member.Tail.CommittedEpoch()
+	committed := member.Tail.Committed
+	epoch := member.Tail.CommittedEpoch()
 	tooShort := r.Log.End < committed
 	switch {
 	case epoch == cluster.NoLeaderEpoch: // all committed records have been deleted
@@ -143,7 +144,8 @@ func (a *assessment) longestWithApache() []*replica {
 // nextState returns the state in which the first of the ranking leads. The equal logs are in sync with it, and the members
 // that lack only uncommitted records. The other replicas rejoin the ISR by copying.
 func (a *assessment) nextState() cluster.PartitionState {
-	leader, next := a.ranking[0], a.State
+	leader := a.ranking[0]
+	next := a.State
 	next.Leader = leader.ID
 	if a.MembersAway { // it recovers first (KIP-704)
 		next.ISR = []cluster.BrokerID{leader.ID}
@@ -175,7 +177,8 @@ func (a *assessment) equal(x, y *replica) bool {
 // lacksOnlyUncommitted reports whether a member has led a later epoch than the furthest log has, and began that epoch
 // without the rest of the furthest log. A leader that stops with records in flight leaves such a rest.
 func (a *assessment) lacksOnlyUncommitted(r, furthest *replica) bool {
-	own, further := r.Log, furthest.Log
+	own := r.Log
+	further := furthest.Log
 	if !isShorterCopy(r, furthest) || a.effectiveEpoch(own) != a.effectiveEpoch(further) {
 		return false
 	}

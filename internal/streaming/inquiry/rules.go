@@ -218,7 +218,8 @@ func (a *assessment) isrSeemsOutdated() bool {
 	furthest := a.ranking[0]
 	return !slices.ContainsFunc(a.ranking, func(r *replica) bool {
 		hasAllCommitted := furthest.Log.Tail.Committed > 0 && isShorterCopy(r, furthest)
-		return (r.member && a.equal(r, furthest)) || hasAllCommitted || a.lacksOnlyUncommitted(r, furthest)
+		hasAll := r.member && a.equal(r, furthest)
+		return hasAll || hasAllCommitted || a.lacksOnlyUncommitted(r, furthest)
 	})
 }
 

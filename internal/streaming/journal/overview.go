@@ -314,19 +314,19 @@ func (c *Change) inquiryRule() string {
 	return fmt.Sprintf("rule %s: %s", rule.Name, rule.Text)
 }
 
-var standings = map[Standing]string{
+var candidacies = map[Candidacy]string{
 	Ready: "in sync", Behind: "not in sync", Gone: "not running", Leaving: "shutting down",
-	NoDisk: "disk failed", NoRoom: "disk full", Unresponsive: "not answering", Suspect: "in sync before it restarted",
+	NoDisk: "disk failed", NoRoom: "disk full", Unresponsive: "not answering", LogUnknown: "in sync before it restarted",
 }
 
 func (c *Change) candidates() string {
 	texts := make([]string, len(c.Replicas))
 	for i, replica := range c.Replicas {
-		standing, known := standings[replica.Standing]
+		candidacy, known := candidacies[replica.Candidacy]
 		if !known {
-			standing = string(replica.Standing)
+			candidacy = string(replica.Candidacy)
 		}
-		texts[i] = fmt.Sprintf("%d (%s)", replica.Broker, standing)
+		texts[i] = fmt.Sprintf("%d (%s)", replica.Broker, candidacy)
 	}
 	return strings.Join(texts, ", ")
 }

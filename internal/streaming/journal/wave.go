@@ -57,40 +57,40 @@ const (
 	NoRule     Rule = ""           // no replica could lead, or the reason is not known
 )
 
-// Standing is the state of an assigned replica at the time of the election.
-type Standing string
+// Candidacy is the state of an assigned replica at the time of the election.
+type Candidacy string
 
-// The standings.
+// The candidacies.
 const (
-	Ready        Standing = "ready"        // alive and in sync
-	Behind       Standing = "behind"       // alive, not in sync
-	Gone         Standing = "gone"         // the broker was not running
-	Leaving      Standing = "leaving"      // the broker was shutting down
-	Unresponsive Standing = "unresponsive" // the broker or its disk did not answer
-	NoDisk       Standing = "no-disk"      // the log directory had failed
-	NoRoom       Standing = "no-room"      // a log directory of the broker was full
-	Suspect      Standing = "suspect"      // the broker has restarted since it was in sync
+	Ready        Candidacy = "ready"        // alive and in sync
+	Behind       Candidacy = "behind"       // alive, not in sync
+	Gone         Candidacy = "gone"         // the broker was not running
+	Leaving      Candidacy = "leaving"      // the broker was shutting down
+	Unresponsive Candidacy = "unresponsive" // the broker or its disk did not answer
+	NoDisk       Candidacy = "no-disk"      // the log directory had failed
+	NoRoom       Candidacy = "no-room"      // a log directory of the broker was full
+	LogUnknown   Candidacy = "suspect"      // the broker has restarted since it was in sync
 )
 
 // Replica is a candidate of an election.
 type Replica struct {
-	Broker   cluster.BrokerID
-	Standing Standing
+	Broker    cluster.BrokerID
+	Candidacy Candidacy
 }
 
 // MarshalText writes "2:ready".
 func (r Replica) MarshalText() ([]byte, error) {
-	return fmt.Appendf(nil, "%d:%s", r.Broker, r.Standing), nil
+	return fmt.Appendf(nil, "%d:%s", r.Broker, r.Candidacy), nil
 }
 
 // UnmarshalText reads what MarshalText writes.
 func (r *Replica) UnmarshalText(text []byte) error {
-	id, standing, ok := strings.Cut(string(text), ":")
+	id, candidacy, ok := strings.Cut(string(text), ":")
 	number, err := strconv.ParseInt(id, 10, 32)
 	if !ok || err != nil {
 		return fmt.Errorf("%q is not a replica", text)
 	}
-	*r = Replica{cluster.BrokerID(number), Standing(standing)}
+	*r = Replica{cluster.BrokerID(number), Candidacy(candidacy)}
 	return nil
 }
 

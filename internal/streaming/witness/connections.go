@@ -89,7 +89,8 @@ func (t *trials) run(ctx context.Context) {
 }
 
 func (t *trials) round(ctx context.Context, withPeers bool) {
-	config, v := &t.w.config, t.w.view.Load()
+	config := &t.w.config
+	v := t.w.view.Load()
 	addresses := config.FailedDials.take()
 	var watched []cluster.Broker
 	if withPeers {
@@ -98,19 +99,21 @@ func (t *trials) round(ctx context.Context, withPeers bool) {
 	}
 	brokers := slices.DeleteFunc(slices.Clone(v.Brokers), func(b cluster.Broker) bool {
 		isPeer := slices.ContainsFunc(watched, func(peer cluster.Broker) bool { return peer.ID == b.ID })
-		return b.ID == config.Self || !isPeer && t.failing[b.ID] == nil && !addresses[t.addressOf(&b)]
+		due := isPeer || t.failing[b.ID] != nil || addresses[t.addressOf(&b)]
+		return b.ID == config.Self || !due
 	})
 	errs := make([]error, len(brokers))
 	config.Runner.Each(len(brokers), 2*health.WitnessesMax, func(i int) { errs[i] = t.try(ctx, &brokers[i]) })
-	well := maps.Clone(t.failing)
+	recovered := maps.Clone(t.failing)
 	for i := range brokers {
 		if errs[i] != nil && ctx.Err() == nil {
-			delete(well, brokers[i].ID)
+			delete(recovered, brokers[i].ID)
 			t.note(ctx, v, &brokers[i], errs[i])
 		}
 	}
-	for id, f := range well {
-		if t.withdraw(ctx, f) {
+	for id, f := range recovered {
+		withdrawn := t.withdraw(ctx, f)
+		if withdrawn {
 			delete(t.failing, id)
 		}
 	}
@@ -139,14 +142,16 @@ func (t *trials) try(ctx context.Context, b *cluster.Broker) error {
 	if connection != nil {
 		connection.Close()
 	}
-	silent := t.w.view.Load().Reported(b.Epoch)
 	refused := errors.Is(err, syscall.ECONNREFUSED)
-	if err == nil || closedHere(err) || silent && !refused && !inHandshake(err) {
+	knownSilent := !refused && !inHandshake(err) && t.w.view.Load().Reported(b.Epoch)
+	if err == nil || closedHere(err) || knownSilent {
 		return nil
 	}
 	asking, cancel := config.Runner.WithTimeout(ctx, health.FirstAnswer)
 	defer cancel()
-	if presence, _ := config.Registry.Presence(asking, b.ID, b.Epoch); presence == registry.Absent || refused && presence != registry.Present {
+	presence, _ := config.Registry.Presence(asking, b.ID, b.Epoch)
+	mayHaveDied := refused && presence != registry.Present // Apache's ensemble does not tell
+	if presence == registry.Absent || mayHaveDied {
 		return nil
 	}
 	return err
@@ -178,7 +183,9 @@ func (w *Witness) connect(ctx context.Context, endpoint cluster.Endpoint, id clu
 
 // inHandshake reports whether a broker was reached, and then TLS, the login, its id or the right was wrong.
 func inHandshake(err error) bool {
-	if failed, ok := errors.AsType[net.Error](err); ok && failed.Timeout() || inDial(err) {
+	failed, ok := errors.AsType[net.Error](err)
+	timedOut := ok && failed.Timeout()
+	if timedOut || inDial(err) {
 		return false
 	}
 	return !errors.Is(err, syscall.ECONNREFUSED) && !errors.As(err, new(*net.DNSError))
@@ -192,7 +199,8 @@ func inDial(err error) bool {
 
 // note reports the second failure in a row.
 func (t *trials) note(ctx context.Context, v *health.View, b *cluster.Broker, err error) {
-	config, f := &t.w.config, t.failing[b.ID]
+	config := &t.w.config
+	f := t.failing[b.ID]
 	report := journal.Unreachable{From: config.Self, To: b.ID, ToAddress: t.addressOf(b), Since: config.Runner.Now()}
 	if self := v.Broker(config.Self); self != nil {
 		report.FromAddress = t.addressOf(self)
@@ -200,8 +208,14 @@ func (t *trials) note(ctx context.Context, v *health.View, b *cluster.Broker, er
 	if text := err.Error(); inHandshake(err) {
 		report.Handshake = strings.ToValidUTF8(text[:min(len(text), errorTextMax)], "")
 	}
-	if f == nil || f.ToAddress != report.ToAddress || (f.Handshake == "") != (report.Handshake == "") {
-		if f == nil || t.withdraw(ctx, f) {
+	if f == nil {
+		t.failing[b.ID] = &failure{Unreachable: report}
+		return
+	}
+	sameKind := (f.Handshake == "") == (report.Handshake == "")
+	if f.ToAddress != report.ToAddress || !sameKind { // it is the first failure of its kind
+		withdrawn := t.withdraw(ctx, f)
+		if withdrawn {
 			t.failing[b.ID] = &failure{Unreachable: report}
 		}
 		return

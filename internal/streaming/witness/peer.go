@@ -35,16 +35,22 @@ func (w *Witness) dial(ctx context.Context, d health.Dial) {
 	w.mu.Lock()
 	keep := false
 	if connection == nil {
-		w.mu.monitor.DialFailed(d, ctx.Err() != nil && !inDial(err), closedHere(err))
-	} else if keep = w.mu.monitor.Dialled(w.config.Runner.Now(), d.Peer, err == nil); keep {
-		connection, w.mu.connections[d.Peer] = w.mu.connections[d.Peer], connection
+		slowHandshake := ctx.Err() != nil && !inDial(err)
+		w.mu.monitor.DialFailed(d, slowHandshake, closedHere(err))
+	} else {
+		keep = w.mu.monitor.Dialled(w.config.Runner.Now(), d.Peer, err == nil)
+	}
+	unneeded := connection
+	if keep {
+		unneeded = w.mu.connections[d.Peer]
+		w.mu.connections[d.Peer] = connection
 	}
 	w.mu.Unlock()
 	if keep {
 		w.ping(d.Peer, false)
 	}
-	if connection != nil { // the one that is not needed
-		connection.Close()
+	if unneeded != nil {
+		unneeded.Close()
 	}
 }
 

@@ -40,14 +40,17 @@ func (w *Witness) exchange(ctx context.Context) {
 }
 
 func (w *Witness) exchangeOnce(ctx context.Context) error {
-	store, before := w.config.Registry, w.view.Load()
+	store := w.config.Registry
+	before := w.view.Load()
 	brokers := before.Brokers
 	reports, err := store.Silences(ctx, true)
 	if err != nil {
 		return err
 	}
-	if !w.brokersRead.Swap(true) {
-		if brokers, err = store.Brokers(ctx, true); err != nil {
+	upToDate := w.brokersRead.Swap(true) // before the read, so that an event during it is not lost
+	if !upToDate {
+		brokers, err = store.Brokers(ctx, true)
+		if err != nil {
 			w.brokersRead.Store(false)
 			return err
 		}

@@ -64,7 +64,8 @@ type Witness struct {
 func New(config Config) *Witness {
 	config.Timeout = min(config.Timeout, time.Hour)
 	w := &Witness{config: config, viewChanged: queue.NewSignal(), changed: queue.NewSignal()}
-	w.mu.monitor, w.mu.connections = health.NewMonitor(config.Self, config.Listener, config.Timeout), map[*health.Peer]peers.Connection{}
+	w.mu.monitor = health.NewMonitor(config.Self, config.Listener, config.Timeout)
+	w.mu.connections = map[*health.Peer]peers.Connection{}
 	w.view.Store(&health.View{})
 	w.wanted.Store(new([]journal.Silence))
 	return w
@@ -118,7 +119,9 @@ func (w *Witness) DiskHangs() bool {
 func (w *Witness) Brokers() []cluster.Broker { return w.view.Load().Brokers }
 
 func (w *Witness) watch(ctx context.Context) {
-	runner, interval, alone := w.config.Runner, health.Interval(w.config.Timeout), true
+	runner := w.config.Runner
+	interval := health.Interval(w.config.Timeout)
+	alone := true
 	for due := runner.Now(); runner.Wait(ctx, due, w.viewChanged.Ready()); {
 		var tick *health.Tick
 		now := runner.Now()
@@ -127,7 +130,9 @@ func (w *Witness) watch(ctx context.Context) {
 			tick.Late = runner.Now().Sub(due) > interval
 		}
 		wasAlone := alone
-		switch alone = w.step(ctx, now, tick).Lease == 0; {
+		status := w.step(ctx, now, tick)
+		alone = status.Lease == 0 // it has no peer to ping
+		switch {
 		case tick != nil && alone:
 			due = now.Add(max(interval, health.Recheck))
 		case tick != nil, wasAlone && !alone:

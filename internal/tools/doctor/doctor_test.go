@@ -211,7 +211,7 @@ func TestElectionWithoutAnInSyncReplica(t *testing.T) {
 	s := &admin.ClusterState{}
 	s.Topics = []admin.Topic{{Name: "t", Partitions: []admin.Partition{{Topic: "t", Replicas: []int32{1, 2}, InSync: []int32{1}}}}}
 	change := journal.Change{Partitions: map[string]journal.Spans{"t": {{}}}}
-	change.Replicas = []journal.Replica{{Broker: 1, Standing: journal.Suspect}, {Broker: 2, Standing: journal.Gone}}
+	change.Replicas = []journal.Replica{{Broker: 1, Candidacy: journal.LogUnknown}, {Broker: 2, Candidacy: journal.Gone}}
 	change.Rule = journal.Partial
 	overview := journal.Overview{Waves: []journal.Wave{{At: time.Unix(1, 0), Changes: []journal.Change{change}}}}
 	s.PartialElections = overview.Account(time.Time{}).Partial
@@ -244,7 +244,7 @@ func TestOneWarningForAWaveWithoutABroker(t *testing.T) {
 	for _, topic := range []string{"a", "b"} {
 		s.Topics = append(s.Topics, admin.Topic{Name: topic, Partitions: []admin.Partition{{Topic: topic, Replicas: []int32{1, 2}}}})
 		change := journal.Change{Partitions: map[string]journal.Spans{topic: {{}}}}
-		change.Replicas = []journal.Replica{{Broker: 2, Standing: journal.Gone}}
+		change.Replicas = []journal.Replica{{Broker: 2, Candidacy: journal.Gone}}
 		s.PartialElections = append(s.PartialElections, journal.Event{Wave: wave, Change: change})
 	}
 	if found := checkElections(s); len(found) != 1 || !strings.Contains(found[0].Problem, "a-0") || !strings.Contains(found[0].Problem, "b-0") {

@@ -76,7 +76,7 @@ func MissedElections(s *admin.ClusterState, broker int32) (names []string) {
 
 // missedElection reports whether an election could not ask a replica.
 func missedElection(replica journal.Replica) bool {
-	return replica.Standing != journal.Suspect && replica.Standing != journal.Behind
+	return replica.Candidacy != journal.LogUnknown && replica.Candidacy != journal.Behind
 }
 
 // stillMissing returns the partitions of an election whose replica could not be asked then, and is not in sync now.
