@@ -93,10 +93,14 @@ func (e *electionRecords) causeOf(p *partition, id cluster.BrokerID) journal.Cau
 
 // electedByInquiry returns the decision that has led to a partition's next state, or nil.
 func (p *partition) electedByInquiry(next *cluster.PartitionState) *inquiry.Decision {
-	if p.inquiry == nil || p.inquiry.elected == nil || p.inquiry.elected.Leader != next.Leader {
+	if p.inquiry == nil {
 		return nil
 	}
-	return p.inquiry.elected
+	decision := &p.inquiry.decision
+	if decision.Rule == nil || !decision.Rule.Elects || decision.Leader != next.Leader {
+		return nil
+	}
+	return decision
 }
 
 var ruleOfLoss = map[inquiry.Loss]journal.Rule{

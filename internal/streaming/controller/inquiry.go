@@ -33,7 +33,7 @@ type openInquiry struct {
 	answers  map[cluster.BrokerID]answers
 	asked    map[cluster.BrokerID]cluster.BrokerEpoch // since the last tick, so that no broker is asked twice in a row
 	reported bool                                     // the log says why only an operator can end the wait
-	elected  *inquiry.Decision                        // while its state is being written
+	decision inquiry.Decision                         // the last one
 }
 
 // facts describes a partition that has an inquiry.
@@ -113,44 +113,54 @@ func (q *inquiries) onTick() {
 // decide elects the furthest logs of the partitions whose waits are over.
 func (q *inquiries) decide(parts []*partition, done func()) {
 	parts = filterPartitions(parts, q.isOpen)
-	decisions := map[*partition]inquiry.Decision{}
+	var decided, undecided []*partition
 	for _, p := range parts {
-		decisions[p] = inquiry.Decide(q.facts(p))
+		q.decideOne(p, nil)
+		if p.inquiry.decision.Rule == inquiry.ReadTopic {
+			undecided = append(undecided, p)
+		} else {
+			decided = append(decided, p)
+		}
 	}
-	undecided := filterPartitions(parts, func(p *partition) bool { return decisions[p].Rule == inquiry.ReadTopic })
 	q.elections.readRules(topicsOf(undecided), func(settings map[*topic]inquiry.Topic) {
 		for _, p := range undecided {
-			facts := q.facts(p)
-			facts.Topic = new(settings[p.topic])
-			decisions[p] = inquiry.Decide(facts)
+			q.decideOne(p, new(settings[p.topic]))
 		}
 		var ready []*partition
-		for _, p := range parts {
-			if decisions[p].Rule.Elects {
+		for _, p := range slices.Concat(decided, undecided) {
+			if p.inquiry.decision.Rule.Elects {
 				ready = append(ready, p)
 			} else {
-				q.logWait(p, decisions[p])
+				q.logWait(p)
 			}
 		}
-		q.elect(ready, decisions, done)
+		q.elect(ready, done)
 	})
 }
 
 func (q *inquiries) isOpen(p *partition) bool { return p.inquiry != nil && q.needsInquiry(p) }
 
-func (q *inquiries) elect(parts []*partition, decisions map[*partition]inquiry.Decision, done func()) {
+// decideOne takes nil if the topic's settings have not been read.
+func (q *inquiries) decideOne(p *partition, settings *inquiry.Topic) {
+	facts := q.facts(p)
+	facts.Topic = settings
+	p.inquiry.decision = inquiry.Decide(facts)
+}
+
+func (q *inquiries) elect(parts []*partition, done func()) {
 	next := func(p *partition) (cluster.PartitionState, bool, error) {
-		decision := decisions[p]
-		if decision.Next.PartitionEpoch != p.state.PartitionEpoch { // after a conflict; the next tick decides again
+		if !q.isOpen(p) {
 			return p.state, false, nil
 		}
-		p.inquiry.elected = &decision
-		return decision.Next, true, nil
+		if p.inquiry.decision.Next.PartitionEpoch != p.state.PartitionEpoch { // the write has met a newer state
+			q.decideOne(p, nil) // if that needs the settings, the next tick reads them
+		}
+		return p.inquiry.decision.Next, p.inquiry.decision.Rule.Elects, nil
 	}
 	q.states.change(parts, next, func(o outcome) {
 		if o.written {
-			q.logElection(o, decisions[o.p])
-			o.p.cleared = q.clearance(o.p, decisions[o.p].Uncommitted)
+			q.logElection(o)
+			o.p.cleared = o.p.clearance()
 			o.p.inquiry = nil
 		}
 		q.elections.adjusted(o, "furthest log")
@@ -164,16 +174,13 @@ func (q *inquiries) elect(parts []*partition, decisions map[*partition]inquiry.D
 // insist returns the state for an operator's unclean election, whatever the partition waits for. ok is false if no replica
 // has answered.
 func (q *inquiries) insist(p *partition) (next cluster.PartitionState, ok bool) {
-	decision := inquiry.Insist(q.facts(p))
-	if decision.Leader == cluster.NoBroker {
-		return p.state, false
-	}
-	p.inquiry.elected = &decision
-	return decision.Next, true
+	p.inquiry.decision = inquiry.Insist(q.facts(p))
+	return p.inquiry.decision.Next, p.inquiry.decision.Leader != cluster.NoBroker
 }
 
 // logWait logs once why a partition waits for an operator.
-func (q *inquiries) logWait(p *partition, decision inquiry.Decision) {
+func (q *inquiries) logWait(p *partition) {
+	decision := &p.inquiry.decision
 	if p.inquiry.reported {
 		return
 	}
@@ -196,8 +203,9 @@ func (q *inquiries) logWait(p *partition, decision inquiry.Decision) {
 	p.inquiry.reported = true
 }
 
-func (q *inquiries) logElection(o outcome, decision inquiry.Decision) {
+func (q *inquiries) logElection(o outcome) {
 	p := o.p
+	decision := &p.inquiry.decision
 	level := slog.LevelInfo
 	message := "elected the furthest log"
 	switch {
@@ -230,9 +238,9 @@ type clearance struct {
 	brokers []cluster.BrokerEpoch
 }
 
-func (q *inquiries) clearance(p *partition, replicas []cluster.BrokerID) clearance {
+func (p *partition) clearance() clearance {
 	cleared := clearance{epoch: p.state.LeaderEpoch}
-	for _, id := range replicas {
+	for _, id := range p.inquiry.decision.Uncommitted {
 		cleared.brokers = append(cleared.brokers, p.inquiry.answers[id].logFrom)
 	}
 	return cleared
