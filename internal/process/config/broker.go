@@ -202,7 +202,7 @@ func CheckBrokerKeys(values map[string]string) error {
 	_, warnings, _ := ParseBroker(values, false)
 	var unknown []error
 	for _, warning := range warnings {
-		if strings.HasPrefix(warning.Message, noSuchKey) {
+		if warning.Unknown {
 			unknown = append(unknown, errors.New(warning.String()))
 		}
 	}
@@ -238,14 +238,14 @@ func otherBrokerKey(s *settings, name, value string) bool {
 		return true
 	}
 	if suffix == "sasl.mechanism" {
-		s.warnings = append(s.warnings, Warning{name, "", "no effect here, nor in Kafka: it is a key of clients; brokers have sasl.enabled.mechanisms"})
+		s.warn(name, "", "no effect here, nor in Kafka: it is a key of clients; brokers have sasl.enabled.mechanisms")
 		return true
 	}
 	if strings.Contains(suffix, "ssl.") || strings.Contains(suffix, "sasl.") || strings.HasSuffix(suffix, "principal.builder.class") {
 		s.refuseSecurity(name, "[hidden]", "encrypts or authenticates the connections of a listener")
 		return true
 	}
-	s.warnings = append(s.warnings, Warning{name, "", "no effect here: it tunes a single listener"})
+	s.warn(name, "", "no effect here: it tunes a single listener")
 	return true
 }
 
@@ -281,8 +281,8 @@ func (s *settings) identity(b *Broker) {
 	b.InterBrokerProtocol = kafkaversion.Parse(s.values[kafkaversion.ProtocolKey])
 	b.MessageFormat = kafkaversion.Parse(s.values[kafkaversion.BrokerFormatKey])
 	if b.InterBrokerProtocol.Before(kafkaversion.OldestPeer) {
-		s.warnings = append(s.warnings, Warning{kafkaversion.ProtocolKey, s.values[kafkaversion.ProtocolKey],
-			"is before 2.8, so understudy starts only when all of Apache's brokers with it have stopped, and it must be raised before one of them returns"})
+		s.warn(kafkaversion.ProtocolKey, s.values[kafkaversion.ProtocolKey],
+			"is before 2.8, so understudy starts only when all of Apache's brokers with it have stopped, and it must be raised before one of them returns")
 	}
 	b.HideKafka4 = s.bool("understudy.hide.kafka4")
 }
@@ -407,8 +407,8 @@ func (s *settings) replicaSelector(b *Broker) {
 		b.RackAwareReads = true
 	case "", replica + "LeaderSelector":
 	default:
-		s.warnings = append(s.warnings, Warning{"replica.selector.class", class,
-			"names a Java class that is not here: consumers read from the leader; " + replica + "RackAwareReplicaSelector is there"})
+		s.warn("replica.selector.class", class,
+			"names a Java class that is not here: consumers read from the leader; "+replica+"RackAwareReplicaSelector is there")
 	}
 }
 
@@ -420,7 +420,7 @@ func (s *settings) network(b *Broker) {
 	b.LoginRequestMaxBytes = s.int32("sasl.server.max.receive.size")
 	b.ConnectionsMaxIdle = s.ms("connections.max.idle.ms")
 	if b.ConnectionsMaxIdle == 0 {
-		s.warnings = append(s.warnings, Warning{"connections.max.idle.ms", "0", "would close every connection: it is taken as -1, no limit"})
+		s.warn("connections.max.idle.ms", "0", "would close every connection: it is taken as -1, no limit")
 	}
 	if b.ConnectionsMaxIdle <= 0 {
 		b.ConnectionsMaxIdle = forever

@@ -149,6 +149,7 @@ type Warning struct {
 	Key     string
 	Value   string // "" for unknown keys, whose values can be secrets
 	Message string
+	Unknown bool // no table has the key
 }
 
 func (w Warning) String() string {

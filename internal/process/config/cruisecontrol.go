@@ -45,7 +45,7 @@ func (s *settings) cruiseControlKey(name, value string) bool {
 		return true
 	}
 	s.values[name] = value // kept for DescribeConfigs
-	s.warnings = append(s.warnings, Warning{name, "", "no effect here: the broker writes Cruise Control's metrics as it talks to other brokers"})
+	s.warn(name, "", "no effect here: the broker writes Cruise Control's metrics as it talks to other brokers")
 	return true
 }
 
@@ -53,8 +53,8 @@ func (s *settings) cruiseControlKey(name, value string) bool {
 func (s *settings) reporters(b *Broker) {
 	classes := s.list("metric.reporters")
 	if others := slices.DeleteFunc(slices.Clone(classes), func(class string) bool { return class == cruiseControlClass }); len(others) > 0 {
-		s.warnings = append(s.warnings, Warning{"metric.reporters", strings.Join(others, ","),
-			"known to Kafka, no effect here: it names Java metrics reporters, of which only that of Cruise Control is built in"})
+		s.warn("metric.reporters", strings.Join(others, ","),
+			"known to Kafka, no effect here: it names Java metrics reporters, of which only that of Cruise Control is built in")
 	}
 	if !slices.Contains(classes, cruiseControlClass) {
 		return

@@ -41,7 +41,7 @@ func (s *settings) kafka2(b *Broker) {
 			message = "a key of Kafka 2, which Kafka 3 ignores; here it means " + effect
 		}
 		if value, given := s.values[name]; given {
-			s.warnings = append(s.warnings, Warning{name, value, message})
+			s.warn(name, value, message)
 		}
 	}
 }

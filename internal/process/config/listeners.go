@@ -159,11 +159,11 @@ func (s *settings) listenerKeys(b *Broker, protocols map[string]string) {
 		switch {
 		case !found || name == strings.ToLower(name) && hasListener(b.Listeners, strings.ToUpper(name)):
 		case s.isSafeToIgnore(suffix), turnsCheckOff(suffix, s.values[key]):
-			s.warnings = append(s.warnings, Warning{key, "", "no effect: " + name + " is not the name of a listener in lower case"})
+			s.warn(key, "", "no effect: "+name+" is not the name of a listener in lower case")
 		case name != strings.ToLower(name):
 			s.problems.add(key, "[hidden]", "has a name with capital letters, so that Kafka ignores it", "write listener.name."+strings.ToLower(name)+"."+suffix)
 		case declared:
-			s.warnings = append(s.warnings, Warning{key, "", "no effect: listeners does not have " + strings.ToUpper(name)})
+			s.warn(key, "", "no effect: listeners does not have "+strings.ToUpper(name))
 		default:
 			s.problems.add(key, "[hidden]", "there is no listener "+strings.ToUpper(name), "correct the name, or remove the line")
 		}

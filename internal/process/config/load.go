@@ -122,7 +122,7 @@ func (s *settings) take(k *key, value, server string) {
 	switch {
 	case reason == "":
 	case server == "ZooKeeper" && k.support == noEffect: // its code takes the default instead
-		s.warnings = append(s.warnings, Warning{k.name, k.show(value), reason + ", and has no effect here: it " + k.text})
+		s.warn(k.name, k.show(value), reason+", and has no effect here: it "+k.text)
 		return
 	default:
 		s.problems.add(k.name, k.show(value), reason, remedy)
@@ -133,9 +133,13 @@ func (s *settings) take(k *key, value, server string) {
 	case k.support == security && !k.isDefault(value) && !isBuiltIn(k.name, "", value):
 		s.refuseSecurity(k.name, k.show(value), k.text)
 	case k.support == noEffect:
-		s.warnings = append(s.warnings, Warning{k.name, k.show(value),
-			"known to " + server + ", no effect here: it " + k.text})
+		s.warn(k.name, k.show(value),
+			"known to "+server+", no effect here: it "+k.text)
 	}
+}
+
+func (s *settings) warn(name, value, message string) {
+	s.warnings = append(s.warnings, Warning{Key: name, Value: value, Message: message})
 }
 
 // refuseSecurity reports a security setting that is not enforced, so that the server does not
@@ -145,12 +149,10 @@ func (s *settings) refuseSecurity(name, value, text string) {
 		"remove it to run without this protection")
 }
 
-const noSuchKey = "no such key"
-
 // unknown reports a key that is in no table. Its value can be a secret, so it is left out.
 func (s *settings) unknown(name, value string, strict bool) {
 	s.values[name] = value // a plugin's key: kept for DescribeConfigs
-	message := noSuchKey
+	message := "no such key"
 	near := nearest(name, s.table.names)
 	if near != "" {
 		message += "; did you mean " + near + "?"
@@ -162,7 +164,7 @@ func (s *settings) unknown(name, value string, strict bool) {
 	case near != "" && s.table.byName[near].support == supported && protects(near) && !idle && distance(name, near, 3) < 3:
 		s.problems.add(name, "", message, "that one protects the server, which does not start without it; correct the name, or remove the line")
 	default:
-		s.warnings = append(s.warnings, Warning{name, "", message})
+		s.warnings = append(s.warnings, Warning{Key: name, Message: message, Unknown: true})
 		s.misspelt[near] = Problem{Key: name, Reason: message, Remedy: "correct the name"}
 	}
 }

@@ -149,7 +149,7 @@ func (s *settings) members(c *Zoo, myid string) {
 	s.adoptClientPort(c)
 	if _, given := s.values["peerType"]; given && s.str("peerType") != c.Members[id].Role() {
 		effect := "differs from this member's server line, which counts: its role is " + c.Members[id].Role()
-		s.warnings = append(s.warnings, Warning{"peerType", s.str("peerType"), effect})
+		s.warn("peerType", s.str("peerType"), effect)
 	}
 }
 
@@ -203,7 +203,7 @@ func (s *settings) adoptClientPort(c *Zoo) {
 			s.problems.add("clientPort", s.str("clientPort"), "differs from this member's server line", "remove one of them")
 			return
 		}
-		s.warnings = append(s.warnings, Warning{"clientPort", s.str("clientPort"), "differs from this member's line in dynamicConfigFile, which counts"})
+		s.warn("clientPort", s.str("clientPort"), "differs from this member's line in dynamicConfigFile, which counts")
 	}
 	c.ClientPort = member.ClientPort
 	if member.ClientHost != "" {

@@ -32,7 +32,7 @@ func (s *settings) oauthOf(listener string, options map[string]string) authentic
 	}
 	address := text("jwks.endpoint.url")
 	if address == "" && strings.EqualFold(s.str(unsignedTokensKey), "true") {
-		s.warnings = append(s.warnings, Warning{unsignedTokensKey, "true", "every client of listener " + listener + " can log in as any user"})
+		s.warn(unsignedTokensKey, "true", "every client of listener "+listener+" can log in as any user")
 		return authentication.OAuth{Unsigned: &authentication.Unsigned{Options: options}}
 	}
 	s.require(schemeOf(address) != "", "sasl.oauthbearer.jwks.endpoint.url", "has no address of public keys, so that tokens cannot be checked",

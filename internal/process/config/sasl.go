@@ -74,7 +74,7 @@ func (s *settings) saslOf(listener string) authentication.SASL {
 		return config
 	}
 	for _, p := range unusable { // many lists have mechanisms that no client uses, and the others are as safe without them
-		s.warnings = append(s.warnings, Warning{p.Key, p.Value, p.Reason + "; listener " + listener + " offers only " + strings.Join(config.Enabled, ", ")})
+		s.warn(p.Key, p.Value, p.Reason+"; listener "+listener+" offers only "+strings.Join(config.Enabled, ", "))
 	}
 	if _, own := s.values[prefix+strings.ToLower(config.Mechanism)+"."+jaasSuffix]; !own && config.User == "" {
 		config.User, config.Password = s.sharedPassword(listener, config.Mechanism)

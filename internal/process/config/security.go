@@ -29,7 +29,7 @@ func (s *settings) authorization(b *Broker) {
 		if principal = strings.TrimSpace(principal); principal != "" {
 			s.require(!b.ACLs || strings.Contains(principal, ":"), "super.users", principal+" is no principal", "write User:NAME; separate several by semicolons")
 			if strings.Contains(principal, ",User:") {
-				s.warnings = append(s.warnings, Warning{"super.users", principal, "is one user with a comma in its name; separate several by semicolons"})
+				s.warn("super.users", principal, "is one user with a comma in its name; separate several by semicolons")
 			}
 			b.SuperUsers = append(b.SuperUsers, principal)
 		}
@@ -43,7 +43,7 @@ func (s *settings) authorization(b *Broker) {
 	}
 	for _, name := range []string{"super.users", "allow.everyone.if.no.acl.found"} {
 		if value := s.values[name]; value != "" && !strings.EqualFold(value, "false") {
-			s.warnings = append(s.warnings, Warning{name, value, "has no effect without access control lists; to use them, set authorizer.class.name=" + aclAuthorizer})
+			s.warn(name, value, "has no effect without access control lists; to use them, set authorizer.class.name="+aclAuthorizer)
 		}
 	}
 }
@@ -97,7 +97,7 @@ func (s *settings) clientAuth(endpoint cluster.Endpoint) string {
 		return s.ofListener(endpoint.Listener, name)
 	}
 	if shared := s.str(name); shared != "none" {
-		s.warnings = append(s.warnings, Warning{name, shared, "does not apply to listener " + endpoint.Listener + ", whose clients log in by SASL; to demand certificates, too, set " + own})
+		s.warn(name, shared, "does not apply to listener "+endpoint.Listener+", whose clients log in by SASL; to demand certificates, too, set "+own)
 	}
 	return value
 }
@@ -125,7 +125,7 @@ func (s *settings) tlsOf(endpoint cluster.Endpoint) authentication.TLS {
 		"name a file with its key and certificate (JKS, PKCS#12 or PEM)")
 	ignored := ignoredFiles(t.Keys)
 	for _, name := range sortedKeys(ignored) {
-		s.warnings = append(s.warnings, Warning{key(name), text(name), "is not read for listener " + listener + ", because " + key(ignored[name]) + " replaces the file; keep one of them"})
+		s.warn(key(name), text(name), "is not read for listener "+listener+", because "+key(ignored[name])+" replaces the file; keep one of them")
 	}
 	s.versions(&t.TLS, key("ssl.enabled.protocols"), list(text("ssl.enabled.protocols")))
 	s.suites(&t.TLS, key("ssl.cipher.suites"), list(text("ssl.cipher.suites")))
@@ -201,7 +201,7 @@ func (s *settings) leaveOut(key string, names []string, rest bool, action string
 			s.problems.add(key, name, "is unknown, or not offered because it is outdated", action)
 			continue
 		}
-		warning := Warning{key, name, "is unknown, or not offered because it is outdated: clients cannot use it"}
+		warning := Warning{Key: key, Value: name, Message: "is unknown, or not offered because it is outdated: clients cannot use it"}
 		if !slices.Contains(s.warnings, warning) { // another listener can have the same key
 			s.warnings = append(s.warnings, warning)
 		}

@@ -88,7 +88,7 @@ func (s *settings) tiering(b *Broker, strict bool) {
 	})
 	if !t.Enabled {
 		if s.bool(tieringKey) {
-			s.warnings = append(s.warnings, Warning{tieringKey, "true", "no effect without " + pluginKey})
+			s.warn(tieringKey, "true", "no effect without "+pluginKey)
 		}
 		return
 	}
@@ -137,7 +137,7 @@ func (s *settings) readPlugin(p plugin, strict bool, read func(own *settings)) {
 		case strings.HasPrefix(name, keyPairs+"."):
 			own.values[name] = s.values[full]
 		case slices.ContainsFunc(p.tuning, func(family string) bool { return strings.HasPrefix(name, family) }):
-			own.warnings = append(own.warnings, Warning{name, "", "no effect here: it tunes a Java plugin, and tiered storage is built in"})
+			own.warn(name, "", "no effect here: it tunes a Java plugin, and tiered storage is built in")
 		default:
 			own.unknown(name, s.values[full], strict)
 		}
@@ -149,7 +149,8 @@ func (s *settings) readPlugin(p plugin, strict bool, read func(own *settings)) {
 		s.problems.add(prefix+problem.Key, problem.Value, problem.Reason, problem.Remedy)
 	}
 	for _, warning := range own.warnings {
-		s.warnings = append(s.warnings, Warning{prefix + warning.Key, warning.Value, warning.Message})
+		warning.Key = prefix + warning.Key
+		s.warnings = append(s.warnings, warning)
 	}
 }
 

@@ -131,7 +131,7 @@ func ParseZoo(values map[string]string, strict bool) (*Zoo, []Warning, error) {
 	c.GlobalOutstandingLimit = s.int("globalOutstandingLimit")
 	if c.MaxFrameBytes = s.int("jute.maxbuffer"); c.MaxFrameBytes > frameBytesMax {
 		c.MaxFrameBytes = frameBytesMax
-		s.warnings = append(s.warnings, Warning{"jute.maxbuffer", s.str("jute.maxbuffer"), "is more than members can send each other: 50 MiB is used"})
+		s.warn("jute.maxbuffer", s.str("jute.maxbuffer"), "is more than members can send each other: 50 MiB is used")
 	}
 	c.ReadOnlyMode, c.TrustEmpty = s.bool("readonlymode.enabled"), s.bool("snapshot.trust.empty")
 	c.LocalSessions, c.UpgradeSessions = s.bool("localSessionsEnabled"), s.bool("localSessionsUpgradingEnabled")
@@ -165,7 +165,7 @@ func forgive(values map[string]string) (warnings []Warning) {
 		if instead := optionalFeatures[k.name]; given && instead != "" {
 			if reason, _ := k.examine(value); reason != "" {
 				values[k.name] = instead
-				warnings = append(warnings, Warning{k.name, value, reason + "; it counts as " + instead})
+				warnings = append(warnings, Warning{Key: k.name, Value: value, Message: reason + "; it counts as " + instead})
 			}
 		}
 	}
@@ -194,7 +194,7 @@ func otherZooKey(s *settings, c *Zoo, name, value string) bool {
 		return true
 	}
 	if instead := foreignTLSKeys[name]; instead != "" {
-		s.warnings = append(s.warnings, Warning{name, "", "no such key, so that ZooKeeper ignores it, too; " + instead})
+		s.warnings = append(s.warnings, Warning{Key: name, Message: "no such key, so that ZooKeeper ignores it, too; " + instead, Unknown: true})
 		return true
 	}
 	for _, family := range memberPrefixes {
@@ -204,7 +204,7 @@ func otherZooKey(s *settings, c *Zoo, name, value string) bool {
 			} else if family.support == security {
 				s.refuseSecurity(name, "[hidden]", family.text)
 			} else {
-				s.warnings = append(s.warnings, Warning{name, "", "known to ZooKeeper, no effect here: it " + family.text})
+				s.warn(name, "", "known to ZooKeeper, no effect here: it "+family.text)
 			}
 			return true
 		}

@@ -38,7 +38,7 @@ func (s *settings) adminTLS(c *Zoo) bool {
 	}
 	outcome := map[bool]string{true: "stays closed", false: "has no TLS"}[forced]
 	for _, p := range s.problems[before:] {
-		s.warnings = append(s.warnings, Warning{p.Key, p.Value, p.Reason + ", so the admin server " + outcome})
+		s.warn(p.Key, p.Value, p.Reason+", so the admin server "+outcome)
 	}
 	s.problems = s.problems[:before]
 	return !forced

@@ -20,7 +20,7 @@ func (s *settings) authentication(c *Zoo) {
 		}
 	}
 	if s.logins != nil && s.logins[s.str("sasl.serverconfig")] == nil { // it can be for members, or shared with a broker
-		s.warnings = append(s.warnings, Warning{jaasFile, s.str(jaasFile), "has no section " + s.str("sasl.serverconfig") + ", so no client can log in by SASL"})
+		s.warn(jaasFile, s.str(jaasFile), "has no section "+s.str("sasl.serverconfig")+", so no client can log in by SASL")
 	} else if s.hasLogins() {
 		options, isKerberos := s.zookeeperLogin(s.str("sasl.serverconfig"))
 		if isKerberos {
