@@ -151,7 +151,8 @@ func (f *fixture) remove() error {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), stopGrace)
 		defer cancel()
-		_ = cluster.Stop(ctx) // after an error, too, the servers write no more files
+		// An error of Stop concerns data that is deleted next. After a timeout, a server may still write, so that files can remain.
+		_ = cluster.Stop(ctx)
 	}
 	return os.RemoveAll(folder)
 }

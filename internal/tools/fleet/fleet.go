@@ -192,7 +192,7 @@ func (f *Fleet) configureBrokers(ports []int) error {
 	return nil
 }
 
-// copyRunning copies a server's directory. It begins again if the server renames or deletes a file meanwhile.
+// copyRunning copies a server's directory. The copy begins again if the server renames or deletes a file meanwhile.
 func copyRunning(to, from string) (err error) {
 	for range 20 {
 		if err = os.CopyFS(to, os.DirFS(from)); !errors.Is(err, os.ErrNotExist) {
