@@ -35,14 +35,9 @@ func TestLogsThatWereCompactedBeforeTiering(t *testing.T) {
 	properties := config.TierInto(t.TempDir())
 	properties["rlmm.config.remote.log.metadata.topic.replication.factor"] = "1"
 	readCompacted(t, properties, func(admin *kadm.Client, topics []string) {
-		answers, err := admin.AlterTopicConfigs(harness.Limited(t), []kadm.AlterConfig{
-			{Name: "cleanup.policy", Value: new("delete")}, {Name: "retention.ms", Value: new("-1")},
-			{Name: "remote.storage.enable", Value: new("true")}, {Name: "local.retention.ms", Value: new("1")},
+		harness.ConfigureTopics(t, admin, map[string]string{
+			"cleanup.policy": "delete", "retention.ms": "-1", "remote.storage.enable": "true", "local.retention.ms": "1",
 		}, topics...)
-		for _, answer := range answers {
-			err = errors.Join(err, answer.Err)
-		}
-		must.NoError(t, err)
 		awaitOnlyRemote(t, admin, topics)
 	})
 }

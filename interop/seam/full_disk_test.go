@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -133,9 +132,7 @@ func TestFullDisksOfBrokers(t *testing.T) {
 		t.Errorf("doctor:\n%s", report)
 	}
 	t.Logf("%d records of 300 KiB fill the disks", written)
-	if answers, err := admin.AlterTopicConfigs(harness.Limited(t), []kadm.AlterConfig{{Name: "retention.bytes", Value: new("1")}}, "large"); err != nil || answers[0].Err != nil {
-		t.Fatal(answers, err)
-	}
+	harness.ConfigureTopics(t, admin, map[string]string{"retention.bytes": "1"}, "large")
 	s.awaitProgress(t, "after retention")
 	s.settle(t)
 

@@ -37,10 +37,7 @@ func TestOldSegments(t *testing.T) {
 	}
 	names := slices.Sorted(maps.Keys(oldTopics))
 	want := writeOld(t, first, []string{"lowered"}, false, kgo.NoCompression())
-	lower := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "message.format.version", Value: kadm.StringPtr(oldTopics["lowered"])}}
-	if altered, err := s.admin.AlterTopicConfigs(harness.Limited(t), lower, "lowered"); err != nil || altered[0].Err != nil {
-		t.Fatal(err, altered)
-	}
+	harness.ConfigureTopics(t, s.admin, map[string]string{"message.format.version": oldTopics["lowered"]}, "lowered")
 	want = append(want, writeOld(t, first, names, true, kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression())...)
 	harness.Stop(t, first)
 	for topic, formats := range map[string][2]int8{"format-0": {0, 0}, "format-1": {1, 1}, "lowered": {2, 1}} {

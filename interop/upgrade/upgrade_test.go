@@ -74,28 +74,16 @@ func newSite(t *testing.T, version *fleet.Program) *site {
 	}})}
 	s.admin = kadm.NewClient(harness.Client(t, s.brokers(), kgo.MetadataMinAge(pace)))
 	harness.CreateTopics(t, s.admin, 1, 3, nil, "kept", "deleted", "debit", "credit", "expired", "table", "tiered")
-	s.configure("expired", kadm.AlterConfig{Name: "retention.ms", Value: new("2000")})
-	s.configure("table", kadm.AlterConfig{Name: "cleanup.policy", Value: new("compact")})
-	s.configure("tiered", kadm.AlterConfig{Name: "remote.storage.enable", Value: new("true")},
-		kadm.AlterConfig{Name: "local.retention.ms", Value: new("1000")})
+	// A broker of earlierCommit misses the settings of a topic's creation if its coordinator lags.
+	harness.ConfigureTopics(t, s.admin, map[string]string{"retention.ms": "2000"}, "expired")
+	harness.ConfigureTopics(t, s.admin, map[string]string{"cleanup.policy": "compact"}, "table")
+	harness.ConfigureTopics(t, s.admin, map[string]string{"remote.storage.enable": "true", "local.retention.ms": "1000"}, "tiered")
 	s.load = startLoad(t, s.brokers())
 	s.settle()
 	return s
 }
 
 func (s *site) brokers() kgo.Opt { return kgo.SeedBrokers(s.Bootstrap()...) }
-
-// configure changes the settings of a topic. A broker of earlierCommit misses those of a topic's creation if its
-// coordinator lags.
-func (s *site) configure(topic string, settings ...kadm.AlterConfig) {
-	harness.Until(s.t, topic+" gets its settings", func() error {
-		answers, err := s.admin.AlterTopicConfigs(s.t.Context(), settings, topic)
-		if err != nil {
-			return err
-		}
-		return answers[0].Err
-	})
-}
 
 // roll replaces one server at a time, in the order of docs/upgrade.md.
 func (s *site) roll(to *fleet.Program, end func(*fleet.Node)) {

@@ -96,6 +96,22 @@ func CreateTopics(t testing.TB, admin *kadm.Client, partitions int32, replicas i
 	must(t, err, created.Error())
 }
 
+// ConfigureTopics changes settings of topics. It retries, because a broker may not know a new topic yet.
+func ConfigureTopics(t testing.TB, admin *kadm.Client, settings map[string]string, topics ...string) {
+	t.Helper()
+	var changes []kadm.AlterConfig
+	for name, value := range settings {
+		changes = append(changes, kadm.AlterConfig{Name: name, Value: &value})
+	}
+	Until(t, "change the settings of "+strings.Join(topics, ", "), func() error {
+		answers, err := admin.AlterTopicConfigs(Limited(t), changes, topics...)
+		for _, answer := range answers {
+			err = errors.Join(err, answer.Err)
+		}
+		return err
+	})
+}
+
 // Produce returns when the records are acknowledged.
 func Produce(t testing.TB, client *kgo.Client, records ...*kgo.Record) {
 	t.Helper()
