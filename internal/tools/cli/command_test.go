@@ -61,6 +61,10 @@ $ consume missing
 error: there is no topic missing
 $ consume lines -p 1
 error: topic lines has no partition 1
+$ consume lines --to-end --group readers
+error: --to-end cannot be used with --group: a member of a group keeps waiting for records; to end it, use --wait or --number
+$ consume lines --last 1 --from 1
+error: --from cannot be used with --last: --last already says where to begin and where to end
 $ consume lines --last 1 --headers
 NO_HEADERS	2
 $ consume lines --last 9 --format %k=%v

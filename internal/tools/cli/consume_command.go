@@ -51,6 +51,9 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
   understudy consume orders --from 15m --to-end --partition 0 --format '%o %k: %v'
   understudy consume orders --committed --to-end -o json | understudy produce copy --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := checkConsumeFlags(cmd); err != nil {
+				return err
+			}
 			if cmd.Flags().Changed("last") && r.last <= 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "WARN: --last %d sets no limit, so all records are printed. For only new ones, use --from latest.\n", r.last)
 			}
@@ -84,16 +87,31 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 	flags.BoolVar(&r.headers, "headers", false, "also print headers")
 	flags.StringVarP(&r.format, "format", "f", "", "print each record in this form")
 	flags.StringVar(&r.registry, "schema-registry", "", "the URL of a schema registry; prints Avro, Protobuf and JSON Schema as JSON")
-	for _, other := range []string{"partition", "last", "to-end"} {
-		cmd.MarkFlagsMutuallyExclusive("group", other)
-	}
-	for _, other := range []string{"from", "number", "to-end"} {
-		cmd.MarkFlagsMutuallyExclusive("last", other)
-	}
-	for _, other := range []string{"verbose", "headers", "output"} {
-		cmd.MarkFlagsMutuallyExclusive("format", other)
-	}
 	return cmd
+}
+
+// consumeConflicts are the flags that do not go together, and why.
+var consumeConflicts = []struct {
+	flag   string
+	others []string
+	reason string
+}{
+	{"group", []string{"to-end", "last"}, "a member of a group keeps waiting for records; to end it, use --wait or --number"},
+	{"group", []string{"partition"}, "the group assigns the partitions"},
+	{"last", []string{"from", "number", "to-end"}, "--last already says where to begin and where to end"},
+	{"format", []string{"verbose", "headers", "output"}, "--format already says what to print"},
+}
+
+func checkConsumeFlags(cmd *cobra.Command) error {
+	given := cmd.Flags().Changed
+	for _, conflict := range consumeConflicts {
+		for _, other := range conflict.others {
+			if given(conflict.flag) && given(other) {
+				return fmt.Errorf("--%s cannot be used with --%s: %s", other, conflict.flag, conflict.reason)
+			}
+		}
+	}
+	return nil
 }
 
 // takeIsolationLevel applies isolation.level, unless the flag is given.
