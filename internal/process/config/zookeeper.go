@@ -2,8 +2,10 @@ package config
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
+	"understudy/internal/security/kerberos"
 	"understudy/internal/security/keystore"
 )
 
@@ -30,21 +32,37 @@ func (s *settings) zookeeperSecurity(b *Broker) {
 		login, isKerberos := s.zookeeperClientLogin(section)
 		b.ZooKeeperUser, b.ZooKeeperPassword = login["username"], login["password"]
 		if isKerberos {
-			own := s.kerberosOf(jaasFile, login)
-			own.Peer, _, _ = strings.Cut(cmp.Or(s.str("zookeeper.server.principal"), s.values["zookeeper.sasl.client.username"]), "@")
-			b.ZooKeeperUser, b.ZooKeeperKerberos = own.Principal, &own
+			b.ZooKeeperKerberos = s.zookeeperKerberos(login, s.values)
+			b.ZooKeeperUser = b.ZooKeeperKerberos.Principal
 		}
 	}
 	b.ZooKeeperACLs = s.bool("zookeeper.set.acl")
-	known := b.ZooKeeperUser != "" || b.ZooKeeperTLS != nil && b.ZooKeeperTLS.Keys.KeyPath != ""
-	s.require(known || !b.ZooKeeperACLs, "zookeeper.set.acl", "is set, and the broker has no identity that an ACL could name",
+	s.require(b.zookeeperClient().HasIdentity() || !b.ZooKeeperACLs, "zookeeper.set.acl", "is set, and the broker has no identity that an ACL could name",
 		"set "+jaasFile+" or zookeeper.ssl.keystore.location")
+}
+
+// zookeeperKerberos reads who a client of ZooKeeper is from its login, and who the servers are from its properties.
+func (s *settings) zookeeperKerberos(login, properties map[string]string) *kerberos.Config {
+	own := s.kerberosOf(jaasFile, login)
+	own.Peer, _, _ = strings.Cut(cmp.Or(properties["zookeeper.server.principal"], properties["zookeeper.sasl.client.username"]), "@")
+	return &own
 }
 
 // ZooKeeperClient says how a tool connects to an ensemble.
 type ZooKeeperClient struct {
-	TLS            *keystore.TLS // nil: without TLS
-	User, Password string        // "": it does not log in
+	TLS            *keystore.TLS    // nil: without TLS
+	User, Password string           // "": it does not log in
+	Kerberos       *kerberos.Config // replaces the password; may be nil
+}
+
+// HasIdentity reports whether the client has a login or a certificate, which the ACL of a znode can name.
+func (c *ZooKeeperClient) HasIdentity() bool {
+	hasCertificate := c.TLS != nil && c.TLS.Keys.KeyPath != ""
+	return c.User != "" || hasCertificate
+}
+
+func (b *Broker) zookeeperClient() *ZooKeeperClient {
+	return &ZooKeeperClient{b.ZooKeeperTLS, b.ZooKeeperUser, b.ZooKeeperPassword, b.ZooKeeperKerberos}
 }
 
 // ParseZooKeeperClient reads the properties of ZooKeeper's own client (zookeeper.client.secure …), or
@@ -60,7 +78,7 @@ func ParseZooKeeperClient(values map[string]string) (*ZooKeeperClient, error) {
 	if _, found := own["zookeeper.ssl.client.enable"]; found {
 		s, b := newSettings(brokerKeys, own, false, "Kafka", ignore), &Broker{}
 		s.zookeeperSecurity(b)
-		return &ZooKeeperClient{b.ZooKeeperTLS, b.ZooKeeperUser, b.ZooKeeperPassword}, s.problems.err()
+		return b.zookeeperClient(), s.problems.err()
 	}
 	s, c := newSettings(zooKeys, bare(own), false, "ZooKeeper", ignore), &ZooKeeperClient{}
 	if strings.EqualFold(own["zookeeper.client.secure"], "true") {
@@ -69,13 +87,16 @@ func ParseZooKeeperClient(values map[string]string) (*ZooKeeperClient, error) {
 	section := cmp.Or(own["zookeeper.sasl.clientconfig"], "Client")
 	if _, given := s.logins[section]; given && !strings.EqualFold(own["zookeeper.sasl.client"], "false") { // it can be for Kafka's clients
 		login, isKerberos := s.zookeeperClientLogin(section)
-		s.require(!isKerberos, jaasFile, "has a ticket of Kerberos in its section "+section+", which this tool cannot use yet", "use Apache's tool")
 		c.User, c.Password = login["username"], login["password"]
+		if isKerberos {
+			c.Kerberos = s.zookeeperKerberos(login, own)
+			c.User = c.Kerberos.Principal
+		}
 	}
 	return c, s.problems.err()
 }
 
 // IsZooKeeperClientKey reports whether a property is for connections to ZooKeeper.
 func IsZooKeeperClientKey(name string) bool {
-	return strings.HasPrefix(name, "zookeeper.") || name == jaasFile
+	return strings.HasPrefix(name, "zookeeper.") || slices.Contains([]string{jaasFile, krb5File, realmKey, kdcKey}, name)
 }

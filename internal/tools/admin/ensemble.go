@@ -14,6 +14,7 @@ import (
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/config"
+	"understudy/internal/security/kerberos"
 	"understudy/internal/security/keystore"
 )
 
@@ -96,6 +97,12 @@ func ZooKeeperClient(properties map[string]string) (zkclient.Config, error) {
 		return client, err
 	}
 	client.User, client.Password = security.User, security.Password
+	if security.Kerberos != nil {
+		client.Kerberos, err = kerberos.New(*security.Kerberos)
+		if err != nil {
+			return client, fmt.Errorf("login to the coordinators: %w", err)
+		}
+	}
 	if security.TLS == nil {
 		return client, nil
 	}
