@@ -156,7 +156,7 @@ func (b BrokerLayers) CheckProtections() error {
 	for _, name := range sortedKeys(b.Dynamic) {
 		if shown, lost := b.loses(name); lost {
 			s.problems.add(name, shown, "protects this broker, and was set with kafka-configs, which has no effect here",
-				"write it into server.properties, too, or delete it with Apache's kafka-configs --zookeeper")
+				"write it into server.properties, too, or delete it with kafka-configs --zookeeper")
 		}
 	}
 	return s.problems.err()

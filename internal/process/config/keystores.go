@@ -111,7 +111,7 @@ func (b BrokerLayers) Encrypted(next map[string]string) (map[string]string, erro
 // password.encoder.old.secret decrypts. It reports whether there were any.
 func (b BrokerLayers) Reencrypt(dynamic map[string]string) (changed bool) {
 	s := &settings{table: brokerKeys, values: b.Static}
-	secret, old := s.str("password.encoder.secret"), s.str("password.encoder.old.secret")
+	secret, old := s.str(secretKey), s.str("password.encoder.old.secret")
 	if secret == "" || old == "" {
 		return false
 	}

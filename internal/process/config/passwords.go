@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/aes"
 	"crypto/cipher"
+	"crypto/des" //nolint:gosec // kafka-configs may be asked for it
 	"crypto/pbkdf2"
 	"crypto/rand"
 	"crypto/sha1" //nolint:gosec // Kafka may have used it
@@ -13,6 +14,8 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -23,42 +26,76 @@ import (
 // those of the other. The text is a list of NAME:VALUE with all parameters.
 
 const (
-	passwordCipher     = "AES/CBC/PKCS5Padding"
-	passwordIterations = 4096
-	passwordKeyBits    = 128
-	iterationsMax      = 1 << 20 // of a stored password
+	secretKey     = "password.encoder.secret"
+	iterationsMax = 1 << 20
+	keyBitsMax    = 256
+	gcmCipher     = "AES/GCM/NoPadding"
 )
 
 var keyFactories = map[string]func() hash.Hash{
 	"PBKDF2WithHmacSHA1": sha1.New, "PBKDF2WithHmacSHA256": sha256.New, "PBKDF2WithHmacSHA512": sha512.New,
 }
 
+var passwordCiphers = map[string]func(key []byte) (cipher.Block, error){
+	"AES/CBC/PKCS5Padding": aes.NewCipher, gcmCipher: aes.NewCipher,
+	"DES/CBC/PKCS5Padding": des.NewCipher, "DESede/CBC/PKCS5Padding": des.NewTripleDESCipher,
+}
+
+// encoding says how a password is encrypted, in Java's names.
+type encoding struct {
+	keyFactory, cipher  string
+	keyBits, iterations int
+}
+
+var usualEncoding = encoding{keyFactory: "PBKDF2WithHmacSHA512", cipher: "AES/CBC/PKCS5Padding", keyBits: 128, iterations: 4096}
+
 func (s *settings) encrypt(name, password string) string {
-	secret := s.str("password.encoder.secret")
+	secret := s.str(secretKey)
 	if secret == "" {
 		s.problems.add(name, "[hidden]", "cannot be stored without a secret",
 			"set password.encoder.secret in server.properties, or keep the password of the present file")
 		return ""
 	}
-	salt, vector := make([]byte, 256), make([]byte, aes.BlockSize)
-	_, _ = rand.Read(salt) // never fails
-	_, _ = rand.Read(vector)
-	block, err := passwordKey(sha512.New, secret, salt, passwordIterations, passwordKeyBits)
+	stored, err := usualEncoding.encrypt(password, secret)
 	if err != nil {
 		s.problems.add(name, "[hidden]", "cannot be encrypted: "+err.Error(), "")
-		return ""
 	}
-	padding := aes.BlockSize - len(password)%aes.BlockSize
-	data := append([]byte(password), bytes.Repeat([]byte{byte(padding)}, padding)...)
-	cipher.NewCBCEncrypter(block, vector).CryptBlocks(data, data)
+	return stored
+}
+
+func (e encoding) encrypt(password, secret string) (string, error) {
+	salt := randomBytes(256)
+	block, err := e.key(secret, salt)
+	if err != nil {
+		return "", err
+	}
+	var vector, data []byte
+	tag := ""
+	if e.cipher == gcmCipher {
+		gcm, _ := cipher.NewGCM(block) // it fails only for other ciphers than AES
+		vector = randomBytes(gcm.NonceSize())
+		data = gcm.Seal(nil, vector, []byte(password), nil)
+		tag = fmt.Sprintf(",authenticationTagLength:%d", 8*gcm.Overhead())
+	} else {
+		vector = randomBytes(block.BlockSize())
+		padding := len(vector) - len(password)%len(vector)
+		data = append([]byte(password), bytes.Repeat([]byte{byte(padding)}, padding)...)
+		cipher.NewCBCEncrypter(block, vector).CryptBlocks(data, data)
+	}
 	text := base64.StdEncoding.EncodeToString
-	return fmt.Sprintf("keyFactoryAlgorithm:PBKDF2WithHmacSHA512,cipherAlgorithm:%s,keyLength:%d,iterations:%d,"+
-		"salt:%s,initializationVector:%s,encryptedPassword:%s,passwordLength:%d",
-		passwordCipher, passwordKeyBits, passwordIterations, text(salt), text(vector), text(data), javaLength(password))
+	return fmt.Sprintf("keyFactoryAlgorithm:%s,cipherAlgorithm:%s,keyLength:%d,iterations:%d,"+
+		"salt:%s,initializationVector:%s,encryptedPassword:%s,passwordLength:%d%s",
+		e.keyFactory, e.cipher, e.keyBits, e.iterations, text(salt), text(vector), text(data), javaLength(password), tag), nil
+}
+
+func randomBytes(count int) []byte {
+	random := make([]byte, count)
+	_, _ = rand.Read(random) // never fails
+	return random
 }
 
 func (s *settings) decrypt(name, stored string) string {
-	password, err := decryptPassword(stored, s.str("password.encoder.secret"))
+	password, err := decryptPassword(stored, s.str(secretKey))
 	if old := s.str("password.encoder.old.secret"); err != nil && old != "" {
 		password, err = decryptPassword(stored, old)
 	}
@@ -82,31 +119,64 @@ func decryptPassword(stored, secret string) (string, error) {
 		value, _ := base64.StdEncoding.DecodeString(fields[name]) // a part decrypts to nothing valid
 		return value
 	}
-	digest, vector, data := keyFactories[fields["keyFactoryAlgorithm"]], binary("initializationVector"), binary("encryptedPassword")
-	supported := digest != nil && fields["cipherAlgorithm"] == passwordCipher && number("iterations") <= iterationsMax && number("keyLength") <= 256
-	wholeBlocks := len(vector) == aes.BlockSize && len(data) > 0 && len(data)%aes.BlockSize == 0
-	if !supported || !wholeBlocks {
-		return "", errors.New("it is not encrypted with PBKDF2 and " + passwordCipher)
-	}
-	block, err := passwordKey(digest, secret, binary("salt"), number("iterations"), number("keyLength"))
+	e := encoding{fields["keyFactoryAlgorithm"], fields["cipherAlgorithm"], number("keyLength"), number("iterations")}
+	block, err := e.key(secret, binary("salt"))
 	if err != nil {
 		return "", err
 	}
-	cipher.NewCBCDecrypter(block, vector).CryptBlocks(data, data)
-	padding := int(data[len(data)-1])
-	password, padded := bytes.CutSuffix(data, bytes.Repeat([]byte{byte(padding)}, padding))
-	if !padded || padding == 0 || !utf8.Valid(password) || javaLength(string(password)) != number("passwordLength") {
+	open := openCBC
+	if e.cipher == gcmCipher {
+		open = openGCM
+	}
+	password, ok := open(block, binary("initializationVector"), binary("encryptedPassword"))
+	if !ok || !utf8.Valid(password) || javaLength(string(password)) != number("passwordLength") {
 		return "", errors.New("the secret is another one")
 	}
 	return string(password), nil
 }
 
-func passwordKey(digest func() hash.Hash, secret string, salt []byte, iterations, bits int) (cipher.Block, error) {
-	key, err := pbkdf2.Key(digest, secret, salt, iterations, bits/8)
+func openCBC(block cipher.Block, vector, data []byte) (password []byte, ok bool) {
+	wholeBlocks := len(vector) == block.BlockSize() && len(data) > 0 && len(data)%block.BlockSize() == 0
+	if !wholeBlocks {
+		return nil, false
+	}
+	cipher.NewCBCDecrypter(block, vector).CryptBlocks(data, data)
+	padding := int(data[len(data)-1])
+	password, padded := bytes.CutSuffix(data, bytes.Repeat([]byte{byte(padding)}, padding))
+	return password, padded && padding > 0
+}
+
+func openGCM(block cipher.Block, vector, data []byte) (password []byte, ok bool) {
+	gcm, err := cipher.NewGCMWithNonceSize(block, len(vector))
+	if err != nil {
+		return nil, false
+	}
+	password, err = gcm.Open(nil, vector, data, nil)
+	return password, err == nil
+}
+
+// key derives the key from a secret. Its errors quote nothing of the encoding, which may be a password in plain text.
+func (e encoding) key(secret string, salt []byte) (cipher.Block, error) {
+	digest, newCipher := keyFactories[e.keyFactory], passwordCiphers[e.cipher]
+	switch {
+	case digest == nil || newCipher == nil:
+		return nil, errors.New("the encryption is not PBKDF2 with " + alternatives(slices.Sorted(maps.Keys(passwordCiphers))))
+	case e.iterations < 1 || e.iterations > iterationsMax:
+		return nil, fmt.Errorf("the number of iterations is not from 1 to %d", iterationsMax)
+	case e.keyBits < 8 || e.keyBits > keyBitsMax:
+		return nil, errKeyLength
+	}
+	key, err := pbkdf2.Key(digest, secret, salt, e.iterations, e.keyBits/8)
 	if err != nil {
 		return nil, err
 	}
-	return aes.NewCipher(key)
+	block, err := newCipher(key)
+	if err != nil {
+		return nil, errKeyLength
+	}
+	return block, nil
 }
+
+var errKeyLength = errors.New("the length of the key does not fit the cipher: AES takes 128, 192 or 256 bits, DESede 192, and DES 64")
 
 func javaLength(text string) int { return len(utf16.Encode([]rune(text))) }

@@ -121,7 +121,8 @@ func (s *settings) tlsOf(endpoint cluster.Endpoint) authentication.TLS {
 		SkipHostname: text("ssl.endpoint.identification.algorithm") == "",
 		Renewal:      &renewal,
 	}
-	s.require(t.Keys.KeyPath != "" || t.Keys.KeyPEM != "", key("ssl.keystore.location"), "listener "+listener+" has the protocol SSL and no certificate",
+	mayBeInEnsemble := s.str(secretKey) != "" // kafka-configs --zookeeper can set the whole key store; the start looks there
+	s.require(t.Keys.KeyPath != "" || t.Keys.KeyPEM != "" || mayBeInEnsemble, key("ssl.keystore.location"), "listener "+listener+" has the protocol SSL and no certificate",
 		"name a file with its key and certificate (JKS, PKCS#12 or PEM)")
 	ignored := ignoredFiles(t.Keys)
 	for _, name := range sortedKeys(ignored) {
