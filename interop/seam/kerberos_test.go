@@ -2,6 +2,7 @@ package seam
 
 import (
 	"fmt"
+	"os"
 	"testing"
 
 	"understudy/internal/checks/foreign"
@@ -21,4 +22,7 @@ func TestKerberosBetweenServers(t *testing.T) {
 		"java.security.krb5.conf": realm.Config, "java.security.auth.login.config": jaas, "zookeeper.set.acl": "true",
 	}, zooCfg: map[string]string{"authProvider.1": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"}})
 	s.replicateAmongAll(t)
+
+	t.Setenv("KAFKA_OPTS", os.Getenv("JDK_JAVA_OPTIONS")) // only the brokers' principal may write a user
+	ourConfigs(t, "--zookeeper", s.ZooKeeperConnect(), "--alter", "--user", "alice", "--add-config", "SCRAM-SHA-256=[password=secret]")
 }

@@ -44,6 +44,47 @@ func TestSecurityBetweenBrokers(t *testing.T) {
 	s.replicateAmongAll(t)
 }
 
+// TestSecretsBeforeTheFirstStart gives each kind of broker its SCRAM keys and the password of its key store with the
+// other kind's kafka-configs --zookeeper.
+func TestSecretsBeforeTheFirstStart(t *testing.T) {
+	dir := t.TempDir()
+	keys := filepath.Join(dir, "keys.p12")
+	harness.Output(t, exec.CommandContext(t.Context(), "keytool", "-genkeypair", "-keystore", keys, "-storetype", "PKCS12", "-storepass", "secret",
+		"-keyalg", "RSA", "-dname", "CN=broker", "-ext", "san=ip:127.0.0.1", "-validity", "2"))
+	const inside, login = "listener.name.inside.", `org.apache.kafka.common.security.scram.ScramLoginModule required username="broker" password="password";`
+	s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{ours, apache, ours}, listener: "INSIDE", properties: map[string]string{
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,INSIDE:SASL_SSL", "inter.broker.listener.name": "INSIDE",
+		inside + "sasl.enabled.mechanisms": "SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-512",
+		inside + "scram-sha-512.sasl.jaas.config": login,
+		"password.encoder.secret":                 "encoder", "password.encoder.cipher.algorithm": "AES/GCM/NoPadding",
+	}})
+	stores := func(broker, cipher string) []string {
+		settings := "password.encoder.secret=encoder,password.encoder.iterations=8192,password.encoder.cipher.algorithm=" + cipher
+		for _, store := range []string{"ssl.keystore", "ssl.truststore"} {
+			settings += fmt.Sprintf(",%s.location=%s,%[1]s.type=PKCS12,%[1]s.password=secret", inside+store, keys)
+		}
+		return []string{"--zookeeper", s.ZooKeeperConnect(), "--alter", "--broker", broker, "--add-config", settings}
+	}
+	apacheConfigs := func(arguments ...string) {
+		harness.Output(t, foreign.KafkaTool(harness.Limited(t), t, foreign.Kafka39, "kafka-configs", arguments...))
+	}
+	ourConfigs(t, "--zookeeper", s.ZooKeeperConnect(), "--alter", "--user", "broker", "--add-config", "SCRAM-SHA-512=[password=password]")
+	apacheConfigs(stores("1", "AES/GCM/NoPadding")...)
+	ourConfigs(t, stores("2", "AES/GCM/NoPadding")...)
+	apacheConfigs(stores("3", "DESede/CBC/PKCS5Padding,password.encoder.key.length=192")...)
+	s.replicateAmongAll(t)
+}
+
+// ourConfigs runs understudy's kafka-configs, which must succeed.
+func ourConfigs(t *testing.T, arguments ...string) {
+	t.Helper()
+	var output strings.Builder
+	status := tools.Find("kafka-configs").Run(harness.Limited(t), arguments, tools.Terminal{Out: &output, Err: &output})
+	if status != 0 {
+		t.Fatalf("kafka-configs %s: status %d\n%s", arguments, status, &output)
+	}
+}
+
 // replicateAmongAll starts the brokers and writes records that every broker has to fetch from every
 // other one: each leads partitions, and acks=all needs all replicas.
 func (s *stage) replicateAmongAll(t *testing.T) {
@@ -103,12 +144,25 @@ func TestSecureEnsemble(t *testing.T) {
 		t.Helper()
 		return harness.CombinedOutput(t, foreign.Java(harness.Limited(t), t, foreign.Kafka39, class, arguments...))
 	}
+	t.Setenv("KAFKA_OPTS", "-Djava.security.auth.login.config="+jaas)
+	addUser := func(name string) []string {
+		return []string{"--zookeeper", s.ZooKeeperConnect(), "--zk-tls-config-file", toolsFile, "--alter", "--user", name, "--add-config", "SCRAM-SHA-256=[password=secret]"}
+	}
+	run("kafka.admin.ConfigCommand", addUser("first")...)
+	ourConfigs(t, addUser("second")...)
+	aclOf := func(user string) string {
+		var output strings.Builder
+		tools.Find("zookeeper-shell").Run(harness.Limited(t), []string{s.ZooKeeperConnect(), "getAcl", "/config/users/" + user}, tools.Terminal{Out: &output, Err: &output})
+		return output.String()
+	}
+	if want, got := aclOf("first"), aclOf("second"); got != want || !strings.Contains(got, "'sasl,'kafka") {
+		t.Errorf("the ACL of a user from Apache's tool:\n%s\nfrom ours:\n%s", want, got)
+	}
 	run("kafka.admin.ZkSecurityMigrator", "--zookeeper.acl", "unsecure", "--zookeeper.connect", s.ZooKeeperConnect(), "--zk-tls-config-file", toolsFile)
 	shell := run("org.apache.zookeeper.ZooKeeperMainWithTlsSupportForKafka", "-server", s.ZooKeeperConnect(), "-zk-tls-config-file", toolsFile, "getAcl", "/brokers/ids/1")
 	if protected("/brokers/ids/1") || !strings.Contains(shell, "'world,'anyone\n: cdrwa") {
 		t.Errorf("the tool did not remove the protection:\n%s", shell)
 	}
-	t.Setenv("KAFKA_OPTS", "-Djava.security.auth.login.config="+jaas)
 	for _, step := range []struct {
 		acl, chroot string
 		status      int

@@ -1,6 +1,7 @@
 package authentication
 
 import (
+	"crypto/rand"
 	"encoding/base64"
 	"fmt"
 	"strconv"
@@ -13,6 +14,19 @@ import (
 func EncodeKeys(keys SCRAMKeys) string {
 	text := base64.StdEncoding.EncodeToString
 	return fmt.Sprintf("salt=%s,stored_key=%s,server_key=%s,iterations=%d", text([]byte(keys.Salt)), text(keys.StoredKey), text(keys.ServerKey), keys.Iters)
+}
+
+// ScramIterations is the least number of iterations that Kafka accepts, and its default.
+const ScramIterations = 4096
+
+// NewKeys derives the keys of a password for ScramSHA256 or ScramSHA512, with a new salt.
+func NewKeys(mechanism, password string, iterations int) SCRAMKeys {
+	hash := scram.SHA512
+	if mechanism == ScramSHA256 {
+		hash = scram.SHA256
+	}
+	client, _ := hash.NewClientUnprepped("", password, "") // never fails; Kafka does not normalize passwords either
+	return client.GetStoredCredentials(scram.KeyFactors{Salt: rand.Text(), Iters: iterations})
 }
 
 // DecodeKeys is the reverse of EncodeKeys.

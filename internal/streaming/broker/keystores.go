@@ -58,7 +58,7 @@ func (b *Broker) startKeystores(ctx context.Context) error {
 		}
 		if err := endpoint.Use(stores[listener]); err != nil {
 			return fmt.Errorf("listener %s cannot use the stores that kafka-configs has set: %w; "+
-				"restore the files, or remove their keys from the znode /config/brokers/%d", listener, errors.Join(err, undecrypted), b.id)
+				"restore the files, or change their keys in the znode /config/brokers/%d with kafka-configs --zookeeper", listener, errors.Join(err, undecrypted), b.id)
 		}
 	}
 	return b.reencryptPasswords(ctx)

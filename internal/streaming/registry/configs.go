@@ -106,6 +106,18 @@ func (r *Registry) UpdateEntityConfig(ctx context.Context, kind, entity string, 
 	return err
 }
 
+// EditEntityConfig is AlterEntityConfig for a tool. It needs no controller, and works before any broker has run.
+func (r *Registry) EditEntityConfig(ctx context.Context, kind, entity string, edit ConfigEdit) error {
+	err := r.changeConfig(ctx, kind, entity, false, edit)
+	if !errors.Is(err, ErrNoNode) {
+		return err
+	}
+	if err := r.ensure(ctx, []string{PathConfig, PathConfig + "/" + kind, PathConfigChanges}); err != nil {
+		return err
+	}
+	return r.changeConfig(ctx, kind, entity, false, edit)
+}
+
 // changeConfig edits a configuration, and notifies all brokers. Unlike Kafka, it never undoes a concurrent change. The
 // znodes of clients, users and addresses without configuration are deleted, except that of a user who has clients.
 func (r *Registry) changeConfig(ctx context.Context, kind, entity string, forClient bool, edit ConfigEdit) error {

@@ -2,12 +2,9 @@ package zkmode
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
-
-	"github.com/xdg-go/scram"
 
 	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/registry"
@@ -27,12 +24,8 @@ func (b *Broker) StoreInitialUsers(ctx context.Context) error {
 // storeUser replaces a user's keys for both mechanisms, and keeps the user's quotas.
 func storeUser(ctx context.Context, cluster *registry.Registry, name, password string) error {
 	values := map[string]string{}
-	for mechanism, hash := range map[string]scram.HashGeneratorFcn{"SCRAM-SHA-256": scram.SHA256, "SCRAM-SHA-512": scram.SHA512} {
-		client, err := hash.NewClientUnprepped(name, password, "")
-		if err != nil {
-			return err
-		}
-		values[mechanism] = authentication.EncodeKeys(client.GetStoredCredentials(scram.KeyFactors{Salt: rand.Text(), Iters: 4096}))
+	for _, mechanism := range []string{authentication.ScramSHA256, authentication.ScramSHA512} {
+		values[mechanism] = authentication.EncodeKeys(authentication.NewKeys(mechanism, password, authentication.ScramIterations))
 	}
 	return cluster.UpdateEntityConfig(ctx, registry.Users, registry.EntityNode(&name), func(config map[string]string) { maps.Copy(config, values) })
 }

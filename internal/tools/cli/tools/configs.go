@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"understudy/internal/process/profile"
+	"understudy/internal/security/authentication"
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -23,8 +24,8 @@ func configsTool() *Tool {
 		options: []option{
 			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
 			{"bootstrap-controller", textValue, "", "use --bootstrap-server"},
-			{"zookeeper", textValue, "", "use --bootstrap-server; start a broker first, for example to create the password of its user"},
-			{"zk-tls-config-file", fileValue, "", "use --bootstrap-server"},
+			{"zookeeper", textValue, "The coordinators, HOST:PORT,HOST:PORT/CHROOT: for the passwords of users, and for brokers that do not run.", ""},
+			{"zk-tls-config-file", fileValue, "A file with a broker's settings for TLS to ZooKeeper.", ""},
 			{"command-config", fileValue, "A file with client properties, for example for TLS.", ""},
 			{"describe", noValue, "Show settings.", ""},
 			{"alter", noValue, "Change settings.", ""},
@@ -50,11 +51,29 @@ func configsTool() *Tool {
 		},
 		run: runConfigs,
 		failed: func(terminal Terminal, args []string, err error) int {
-			fmt.Fprintf(terminal.Err, "Error while executing config command with args '%s'\n%s\n", strings.Join(args, " "), javaError(err))
+			fmt.Fprintf(terminal.Err, "Error while executing config command with args '%s'\n%s\n", strings.Join(withoutSecrets(args), " "), javaError(err))
 			return 1
 		},
 	}
 }
+
+// withoutSecrets hides those arguments that are lists of settings with a password.
+func withoutSecrets(args []string) []string {
+	shown := slices.Clone(args)
+	for i, word := range args {
+		option, list := "", word
+		if strings.HasPrefix(word, "-") {
+			option, list, _ = strings.Cut(word, "=")
+			option += "="
+		}
+		if secretSetting.MatchString(list) {
+			shown[i] = option + "[hidden]"
+		}
+	}
+	return shown
+}
+
+var secretSetting = regexp.MustCompile(`(?i)(password|secret|jaas\.config|\.key)\s*=`)
 
 // entityOptions are the options for one kind of entity.
 var entityOptions = []struct{ option, kind string }{
@@ -121,8 +140,8 @@ func runConfigs(ctx context.Context, terminal Terminal, args *arguments) error {
 	if err != nil {
 		return err
 	}
-	if !args.has("bootstrap-server") {
-		return usageError("One of the required --bootstrap-server, --boostrap-controller, or --zookeeper arguments must be specified")
+	if err := checkConnection(args); err != nil {
+		return err
 	}
 	unnamed := slices.IndexFunc(entities, func(e admin.Entity) bool { return e.Name == nil })
 	if args.has("alter") && unnamed >= 0 {
@@ -140,6 +159,9 @@ func runConfigs(ctx context.Context, terminal Terminal, args *arguments) error {
 	if args.has("alter") && args.one("add-config", "add-config-file") == "" && !args.has("delete-config") {
 		return usageError("At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter")
 	}
+	if args.has("zookeeper") {
+		return runConfigsInEnsemble(ctx, terminal, args, entities)
+	}
 	client, err := connectTool(ctx, terminal, args, "command-config")
 	if err != nil {
 		return err
@@ -152,6 +174,21 @@ func runConfigs(ctx context.Context, terminal Terminal, args *arguments) error {
 		return toolDescribesClients(ctx, terminal, client, entities)
 	}
 	return toolDescribesSettings(ctx, terminal, args, client, entities[0].Kind, entities[0].Name)
+}
+
+// checkConnection returns an error unless the options name either brokers or coordinators.
+func checkConnection(args *arguments) error {
+	switch ensemble := args.has("zookeeper"); {
+	case !ensemble && !args.has("bootstrap-server"):
+		return usageError("One of the required --bootstrap-server, --boostrap-controller, or --zookeeper arguments must be specified")
+	case ensemble && args.has("bootstrap-server"):
+		return usageError("Only one of --bootstrap-server and --zookeeper can be specified")
+	case ensemble && args.has("all"):
+		return usageError("--bootstrap-server must be specified for --all")
+	case !ensemble && args.has("zk-tls-config-file"):
+		return usageError("--zk-tls-config-file needs --zookeeper; for TLS to brokers, use --command-config")
+	}
+	return nil
 }
 
 func toolDescribesSettings(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, kind string, name *string) error {
@@ -208,24 +245,30 @@ func orNull(value *string) string {
 	return *value
 }
 
-func toolAltersSettings(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, entities []admin.Entity) error {
-	var added map[string]string
-	var err error
+// changesOf returns the settings that the options add, and the names of those that they delete.
+func changesOf(args *arguments) (added map[string]string, deleted []string, err error) {
 	if args.has("add-config") {
 		added, err = parseSettings(args.text("add-config"))
 	} else {
 		added, err = profile.Read(args.text("add-config-file"))
 	}
 	if err != nil {
-		return usageError(err.Error())
+		return nil, nil, usageError(err.Error())
 	}
-	var deleted []string
 	for _, names := range args.all("delete-config") {
 		for name := range strings.SplitSeq(names, ",") {
 			if name = strings.TrimSpace(name); name != "" && !slices.Contains(deleted, name) {
 				deleted = append(deleted, name)
 			}
 		}
+	}
+	return added, deleted, nil
+}
+
+func toolAltersSettings(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, entities []admin.Entity) error {
+	added, deleted, err := changesOf(args)
+	if err != nil {
+		return err
 	}
 	kind, name := entities[0].Kind, *entities[0].Name
 	single := strings.TrimSuffix(kind, "s")
@@ -273,8 +316,30 @@ var (
 	scramPassword   = regexp.MustCompile(`^(?:iterations=(-?[0-9]*),)?password=(.*)$`)
 )
 
-// alterPasswords changes the SCRAM passwords of a user. added has the form that kafka-configs takes:
-// SCRAM-SHA-256 to iterations=8192,password=PASSWORD.
+// parsePassword reads the value that kafka-configs takes for a mechanism: iterations=8192,password=PASSWORD.
+func parsePassword(mechanism, value string) (password string, iterations int32, err error) {
+	fields := scramPassword.FindStringSubmatch(value)
+	if fields == nil {
+		return "", 0, usageError(fmt.Sprintf("Invalid credential property %s: write %[1]s=[password=PASSWORD]", mechanism))
+	}
+	iterations = authentication.ScramIterations
+	if strings.HasPrefix(value, "iterations=") && fields[1] != "-1" {
+		number, err := strconv.ParseInt(fields[1], 10, 32)
+		if err != nil {
+			return "", 0, usageError(fmt.Sprintf("For input string: %q", fields[1]))
+		}
+		iterations = int32(number)
+	}
+	if fields[2] == "" {
+		return "", 0, usageError("Password must not be empty")
+	}
+	if iterations < authentication.ScramIterations {
+		return "", 0, usageError(fmt.Sprintf("Iterations %d is less than the minimum %d required for %s", iterations, authentication.ScramIterations, mechanism))
+	}
+	return fields[2], iterations, nil
+}
+
+// alterPasswords changes the SCRAM passwords of a user. added has the values of parsePassword, by mechanism.
 func alterPasswords(ctx context.Context, client *admin.Client, user string, added map[string]string, deleted []string) error {
 	var upserts []kadm.UpsertSCRAM
 	var deletions []kadm.DeleteSCRAM
@@ -287,25 +352,11 @@ func alterPasswords(ctx context.Context, client *admin.Client, user string, adde
 			deletions = append(deletions, kadm.DeleteSCRAM{User: user, Mechanism: mechanism})
 			continue
 		}
-		fields := scramPassword.FindStringSubmatch(added[name])
-		if fields == nil {
-			return usageError(fmt.Sprintf("Invalid credential property %s: write %s=[password=PASSWORD]", name, name))
+		password, iterations, err := parsePassword(name, added[name])
+		if err != nil {
+			return err
 		}
-		iterations := 4096
-		if strings.HasPrefix(added[name], "iterations=") && fields[1] != "-1" {
-			number, err := strconv.ParseInt(fields[1], 10, 32)
-			if err != nil {
-				return usageError(fmt.Sprintf("For input string: %q", fields[1]))
-			}
-			iterations = int(number)
-		}
-		if fields[2] == "" {
-			return usageError("Password must not be empty")
-		}
-		if iterations < 4096 {
-			return usageError(fmt.Sprintf("Iterations %d is less than the minimum 4096 required for %s", iterations, name))
-		}
-		upserts = append(upserts, kadm.UpsertSCRAM{User: user, Mechanism: mechanism, Iterations: int32(iterations), Password: fields[2]})
+		upserts = append(upserts, kadm.UpsertSCRAM{User: user, Mechanism: mechanism, Iterations: iterations, Password: password})
 	}
 	altered, err := client.AlterUserSCRAMs(ctx, deletions, upserts)
 	if err != nil {

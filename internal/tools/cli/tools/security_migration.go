@@ -30,6 +30,8 @@ func securityMigrationTool() *Tool {
 	}
 }
 
+const loginAsBroker = "Log in as the brokers do: set KAFKA_OPTS=-Djava.security.auth.login.config=FILE, or give a certificate with --zk-tls-config-file."
+
 func runSecurityMigration(ctx context.Context, terminal Terminal, args *arguments) error {
 	aclOf := registry.ProtectedACL
 	switch args.text("zookeeper.acl") {
@@ -44,7 +46,7 @@ func runSecurityMigration(ctx context.Context, terminal Terminal, args *argument
 		return err
 	}
 	if client.User == "" && client.Secure == nil {
-		return usageError("Log in as the brokers do: set KAFKA_OPTS=-Djava.security.auth.login.config=FILE, or give a certificate with --zk-tls-config-file.")
+		return usageError(loginAsBroker)
 	}
 	timeout := func(name string) time.Duration { return time.Duration(args.number(name, 30_000)) * time.Millisecond }
 	client.Servers, client.SessionTimeout = cmp.Or(args.text("zookeeper.connect"), "localhost:2181"), timeout("zookeeper.session.timeout")

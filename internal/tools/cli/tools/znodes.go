@@ -75,13 +75,18 @@ func zookeeperShellTool() *Tool {
 // shellClient returns how to connect, with the properties in an environment variable for Java and in a
 // file.
 func shellClient(variable, file string) (zkclient.Config, error) {
-	properties, err := profile.Read(file)
+	properties, err := shellProperties(variable, file)
 	if err != nil {
 		return zkclient.Config{}, err
 	}
+	return admin.ZooKeeperClient(properties)
+}
+
+func shellProperties(variable, file string) (map[string]string, error) {
+	properties, err := profile.Read(file)
 	all := admin.JVMProperties(variable)
 	maps.Copy(all, properties)
-	return admin.ZooKeeperClient(all)
+	return all, err
 }
 
 // shell is a session with a ZooKeeper ensemble that executes commands.
