@@ -135,7 +135,8 @@ func (m *Manager) ExpiryMs(now time.Time) int64 {
 
 func (m *Manager) expiryMs() int64 { return m.ExpiryMs(m.config.Now()) }
 
-func (m *Manager) open() (err error) {
+// find opens the directories, and adds their logs without loading them.
+func (m *Manager) find() (err error) {
 	c := &m.config
 	c.FS, err = m.dirs.Open(logdir.Config{
 		Paths: c.Dirs, FS: c.FS, ClusterID: c.ClusterID, BrokerID: c.BrokerID, Logger: c.Logger, Now: c.Now,
@@ -149,12 +150,19 @@ func (m *Manager) open() (err error) {
 		m.keepers[d] = newKeeper(m, d)
 	}
 	m.removeDuplicates()
-	dirs := slices.Collect(m.dirs.Usable)
-	for _, d := range dirs {
+	for d := range m.dirs.Usable {
 		if err := m.addFound(d); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+func (m *Manager) open() error {
+	if err := m.find(); err != nil {
+		return err
+	}
+	dirs := slices.Collect(m.dirs.Usable)
 	var group errgroup.Group
 	group.SetLimit(m.threads(len(dirs)))
 	failures := make([]error, len(dirs))

@@ -139,18 +139,26 @@ func (ds *Directories) bindAll(identity metaProperties) error {
 // BindCluster compares meta.properties with the cluster's id, and writes the missing files. Use it
 // if Config.ClusterID is "". It may be called again with the same id.
 func (ds *Directories) BindCluster(clusterID string, brokerID cluster.BrokerID) error {
-	identity := metaProperties{clusterID, brokerID}
-	for _, d := range ds.all { // all are checked before any is written
-		if err := d.checkIdentity(identity); err != nil {
-			return err
-		}
+	if err := ds.CheckIdentity(clusterID, brokerID); err != nil { // all are checked before any is written
+		return err
 	}
+	identity := metaProperties{clusterID, brokerID}
 	if err := ds.bindAll(identity); err != nil {
 		return err
 	}
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	ds.identity = identity
+	return nil
+}
+
+// CheckIdentity returns an error if a directory belongs to another cluster or broker.
+func (ds *Directories) CheckIdentity(clusterID string, brokerID cluster.BrokerID) error {
+	for _, d := range ds.all {
+		if err := d.checkIdentity(metaProperties{clusterID, brokerID}); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

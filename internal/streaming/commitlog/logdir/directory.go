@@ -72,7 +72,7 @@ func openDirectory(config *Config, path string) (*Directory, error) {
 	if err := d.make(); err != nil {
 		return d, fmt.Errorf("cannot create log directory %s: %w", path, err)
 	}
-	lock, err := d.FS.Lock(filepath.Join(path, lockName))
+	lock, err := d.FS.Lock(LockPath(path))
 	if errors.Is(err, vfs.ErrLocked) {
 		return d, fmt.Errorf("log directory %s is in use by another broker (%w): stop it, or choose another log.dirs", path, err)
 	}
@@ -86,6 +86,12 @@ func openDirectory(config *Config, path string) (*Directory, error) {
 	}
 	return d, nil
 }
+
+// LockPath returns the file that the broker of a log directory locks.
+func LockPath(dir string) string { return filepath.Join(dir, lockName) }
+
+// IsInUse reports whether a broker of either kind may be running in a log directory.
+func IsInUse(dir string) bool { return vfs.IsLocked(LockPath(dir)) }
 
 func (d *Directory) unlock() {
 	if d.lock != nil {

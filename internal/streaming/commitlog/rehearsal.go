@@ -1,0 +1,104 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
+)
+
+// Rehearsal is what Open would find in the log directories. A broker may be running in them.
+type Rehearsal struct {
+	Err      error            // of Open, before it loads the logs
+	BrokerID cluster.BrokerID // the configured one, or else that of meta.properties
+	InUse    bool             // a broker holds the lock of a directory
+	dirs     *logdir.Directories
+}
+
+// Rehearse runs the first part of Open on a file system that changes and locks nothing.
+func Rehearse(dirs []string, id cluster.BrokerID) *Rehearsal {
+	m := &Manager{config: Config{Dirs: dirs, BrokerID: id, FS: dryRun{readOnly{vfs.OS()}}}, keepers: map[*logdir.Directory]*keeper{}}
+	setDefaults(&m.config)
+	m.mu.logs = map[cluster.TopicPartition]*Log{}
+	err := m.find()
+	if id == cluster.NoBroker && err == nil {
+		id = m.dirs.BrokerID()
+	}
+	return &Rehearsal{Err: err, BrokerID: id, InUse: slices.ContainsFunc(dirs, logdir.IsInUse), dirs: &m.dirs}
+}
+
+// CheckCluster returns an error if a directory belongs to another cluster.
+func (r *Rehearsal) CheckCluster(clusterID string) error {
+	return r.dirs.CheckIdentity(clusterID, cluster.NoBroker)
+}
+
+// CheckWritable returns an error if this user can use none of the directories. If one is left, Open continues with it.
+func (r *Rehearsal) CheckWritable() (err error) {
+	for d := range r.dirs.Usable {
+		err = checkWritable(d)
+		if err == nil {
+			break
+		}
+	}
+	return err
+}
+
+// checkWritable looks at what every start writes to: the directory, its lock, and each log's folder and last segment.
+func checkWritable(d *logdir.Directory) error {
+	paths := []string{d.Path, logdir.LockPath(d.Path)}
+	for _, folder := range slices.Sorted(maps.Values(d.FoundLogs)) {
+		base, _, _ := lastSegment(d.FS, folder) // an error concerns the folder, which comes first
+		paths = append(paths, folder, filepath.Join(folder, offsetName(base, logSuffix)))
+	}
+	for _, path := range paths {
+		if err := vfs.CheckWritable(path); err != nil {
+			return fmt.Errorf("log directory %s: %w", d.Path, err)
+		}
+	}
+	return nil
+}
+
+// RemoteLog returns the folder of a log that has records in tiered storage, and its first local offset; "" if there is none.
+func (r *Rehearsal) RemoteLog() (folder string, localStart cluster.Offset) {
+	for d := range r.dirs.Usable {
+		preview, err := NewPreview(vfs.OS(), d.Path)
+		if err != nil || !MayBeForeign(vfs.OS(), d.Path) { // a plan can take long, so it needs a trace
+			continue
+		}
+		for _, folder := range slices.Sorted(maps.Values(d.FoundLogs)) {
+			_, plan, _ := preview.Plan(filepath.Base(folder)) // after an error, the plan is empty
+			if plan.LogStart < plan.LocalStart {
+				return folder, plan.LocalStart
+			}
+		}
+	}
+	return "", 0
+}
+
+// dryRun pretends the changes with which a start tidies a log directory.
+type dryRun struct{ readOnly }
+
+func (dryRun) Create(string) (vfs.File, error) { return nil, errors.ErrUnsupported }
+func (dryRun) Link(_, _ string) error          { return errors.ErrUnsupported }
+func (dryRun) Remove(string) error             { return nil }
+func (dryRun) RemoveAll(string) error          { return nil }
+func (dryRun) Rename(_, _ string) error        { return nil }
+func (dryRun) MkdirAll(string) error           { return nil }
+func (dryRun) SyncDir(string) error            { return nil }
+func (dryRun) Lock(string) (io.Closer, error)  { return io.NopCloser(nil), nil }
+
+// List takes a missing directory for one that MkdirAll has made.
+func (d dryRun) List(path string) ([]fs.DirEntry, error) {
+	entries, err := d.FS.List(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return entries, err
+}
