@@ -90,6 +90,31 @@ type lease struct {
 
 // Start takes the broker's address, unless that has to wait for its registration. So listen there with BindAhead.
 func Start(ctx context.Context, config Config) (*Keeper, error) {
+	link, err := linkFor(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkCapabilities(); err != nil {
+		return nil, err
+	}
+	return startOn(ctx, config, link)
+}
+
+// Check returns the errors of Start that show without the broker's capabilities. It changes nothing.
+func Check(ctx context.Context, config Config) error {
+	if _, err := linkFor(ctx, config); err != nil {
+		return err
+	}
+	view, err := config.Store.PresentHealth(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = checkUnused(ctx, config, view)
+	return err
+}
+
+// linkFor checks the settings, and returns the interface for the address.
+func linkFor(ctx context.Context, config Config) (link, error) {
 	ip := config.Address.Addr()
 	if len(config.Command) > 0 {
 		if _, err := exec.LookPath(config.Command[0]); err != nil {
@@ -100,11 +125,7 @@ func Start(ctx context.Context, config Config) (*Keeper, error) {
 	if slices.ContainsFunc(inside, func(other netip.Addr) bool { return other.Unmap() == ip }) {
 		return nil, fmt.Errorf("the brokers use it among themselves, as %s: choose a free address", config.InterBroker.Host)
 	}
-	link, err := findLink(ip, len(config.Command) > 0)
-	if err != nil {
-		return nil, err
-	}
-	return startOn(ctx, config, link)
+	return findLink(ip, len(config.Command) > 0)
 }
 
 func startOn(ctx context.Context, config Config, link link) (*Keeper, error) {
@@ -144,12 +165,28 @@ func (k *Keeper) takeOwn(ctx context.Context) error {
 
 // checkFree returns an error if this broker's address is in use, other than by a stand-in.
 func (k *Keeper) checkFree(ctx context.Context, view *health.View) error {
-	declared, _, err := k.config.Store.ServiceAddresses(ctx, false)
+	known, err := checkUnused(ctx, k.config, view)
 	if err != nil {
 		return err
 	}
 	ip := k.config.Address.Addr()
-	user, known := advertiser(view, ip), false
+	if known || len(k.config.Command) > 0 { // a cloud answers for any address
+		return nil
+	}
+	if taken, err := k.link.answers(ip); err != nil || !taken {
+		return err
+	}
+	return fmt.Errorf("another machine has it: choose a free address in %s", k.link.subnet())
+}
+
+// checkUnused returns an error if another broker has the address. known means that a broker has declared it.
+func checkUnused(ctx context.Context, config Config, view *health.View) (known bool, err error) {
+	declared, _, err := config.Store.ServiceAddresses(ctx, false)
+	if err != nil {
+		return false, err
+	}
+	ip := config.Address.Addr()
+	user := advertiser(view, ip)
 	for _, a := range declared {
 		if a.Address.Addr() == ip {
 			known = true
@@ -158,16 +195,10 @@ func (k *Keeper) checkFree(ctx context.Context, view *health.View) error {
 			}
 		}
 	}
-	if user != cluster.NoBroker && user != k.config.Self {
-		return fmt.Errorf("broker %d uses it: give each broker an address of its own", user)
+	if user != cluster.NoBroker && user != config.Self {
+		return false, fmt.Errorf("broker %d uses it: give each broker an address of its own", user)
 	}
-	if known || len(k.config.Command) > 0 { // a cloud answers for any address
-		return nil
-	}
-	if taken, err := k.link.answers(ip); err != nil || !taken {
-		return err
-	}
-	return fmt.Errorf("another machine has it: choose a free address in %s", k.link.subnet())
+	return known, nil
 }
 
 // Follow is called after each step of the witness. It does not block.

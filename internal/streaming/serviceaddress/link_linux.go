@@ -29,9 +29,6 @@ type device struct {
 
 // findLink returns the interface in whose subnet an address is. A command can also route one from outside all subnets.
 func findLink(ip netip.Addr, routed bool) (link, error) {
-	if err := checkCapabilities(); err != nil {
-		return nil, err
-	}
 	addresses, err := addressesBeside(ip)
 	if err != nil {
 		return nil, err

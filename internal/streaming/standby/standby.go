@@ -163,7 +163,16 @@ func (s *Standby) refresh(ctx context.Context) (*stored, error) {
 		return nil, fmt.Errorf("read %s: %w", registry.PathStandby, ctx.Err())
 	}
 	defer s.reading.Pass()
-	data, version, err := s.Registry.Standby(ctx)
+	next, err := readStored(ctx, s.Registry)
+	if err != nil {
+		return nil, err
+	}
+	s.apply(s.state.Load(), next)
+	return next, nil
+}
+
+func readStored(ctx context.Context, ensemble *registry.Registry) (*stored, error) {
+	data, version, err := ensemble.Standby(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -171,9 +180,13 @@ func (s *Standby) refresh(ctx context.Context) (*stored, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s says whether this cluster may take writes, and cannot be read: %w", registry.PathStandby, err)
 	}
-	next := &stored{state, version}
-	s.apply(s.state.Load(), next)
-	return next, nil
+	return &stored{state, version}, nil
+}
+
+// Check returns the error of New if the cluster's role cannot be read.
+func Check(ctx context.Context, ensemble *registry.Registry) error {
+	_, err := readStored(ctx, ensemble)
+	return err
 }
 
 // apply publishes a state after it has taken effect: a broker that calls itself fenced appends nothing more.

@@ -107,6 +107,18 @@ func New(c Config) (Archive, error) {
 	return newAiven(store, c)
 }
 
+// Check returns the error of New, and creates nothing.
+func Check(c Config) error {
+	if !c.ApacheLayout {
+		_, err := New(c)
+		return err
+	}
+	if err := vfs.CheckWritable(filepath.Join(c.Directory, apacheFolder)); err != nil {
+		return fmt.Errorf("the directory of tiered storage: %w", err)
+	}
+	return nil
+}
+
 // Plain returns an archive in Aiven's layout, without prefix, compression or encryption.
 func Plain(store objectstore.Store) Archive { return &aiven{store: store} }
 
