@@ -35,12 +35,11 @@ func TestStartStopsAtDataThatItCannotServeWhole(t *testing.T) {
 	const tiered, local = `{"version":1,"config":{"remote.storage.enable":"true"}}`, `{"version":1,"config":{}}`
 	topicConfig := registry.TopicConfigPath("t")
 	for _, test := range []struct {
-		name         string
-		trace        string // a file in the log directory
-		path, data   string // a znode
-		harmless     string // data with which the broker starts
-		want         string
-		logsMayBeRun bool // nothing on the disk or in the settings shows it
+		name       string
+		trace      string // a file in the log directory
+		path, data string // a znode
+		harmless   string // data with which the broker starts
+		want       string
 	}{
 		{name: "the cache of remote indexes", trace: "remote-log-index-cache/x", path: topicConfig, data: tiered, harmless: local, want: "tiered"},
 		{name: "a start before the first segment", trace: "log-start-offset-checkpoint", path: topicConfig, data: tiered, harmless: local, want: "tiered"},
@@ -48,8 +47,6 @@ func TestStartStopsAtDataThatItCannotServeWhole(t *testing.T) {
 			data: `{"version":1,"config":{"confluent.tier.enable":"true"}}`},
 		{name: "a KRaft controller", trace: "__cluster_metadata-0/quorum-state", path: registry.PathController, want: "KRaft",
 			data: `{"version":2,"brokerid":3000,"timestamp":"1","kraftControllerEpoch":4}`},
-		{name: "copied metadata", path: registry.PathMigration, want: "KRaft", logsMayBeRun: true,
-			data: `{"version":0,"kraft_metadata_offset":57}`, harmless: `{"version":0,"kraft_metadata_offset":-1}`},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := newTestCluster(t, 1, nil)
@@ -76,11 +73,25 @@ func TestStartStopsAtDataThatItCannotServeWhole(t *testing.T) {
 			if err := c.tryStart(1); err == nil || !strings.Contains(err.Error(), test.want) {
 				t.Fatalf("the start: %v, want an error about %s", err, test.want)
 			}
-			if after := filesBelow(t, c.dir); !test.logsMayBeRun && !maps.Equal(before, after) {
+			if after := filesBelow(t, c.dir); !maps.Equal(before, after) {
 				t.Errorf("files before the start: %q\nafter it: %q", before, after)
 			}
 			set(test.harmless)
 			c.start(1)
 		})
 	}
+}
+
+// Older instructions for the rollback of a migration to KRaft leave /migration behind.
+func TestStartAfterAnAbandonedMigration(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, nil)
+	left := zkclient.Create(registry.PathMigration, []byte(`{"version":0,"kraft_metadata_offset":57}`), zkclient.Persistent)
+	must.NoError(t, c.znodes().Do(t.Context(), left).Err)
+	must.NoError(t, c.tryStart(2))
+	c.shutdown(2)
+	c.shutdown(1)
+	must.NoError(t, c.tryStart(1)) // without any controller
+	c.awaitAlive(1)
+	c.createTopic("t", 1, 1, nil)
 }

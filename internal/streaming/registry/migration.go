@@ -12,22 +12,28 @@ import (
 // PathMigration says how far ZooKeeper follows the metadata log of a KRaft controller (KIP-866).
 const PathMigration = "/migration"
 
-// KRaftZnode returns the path of a znode which shows that a KRaft controller has taken the cluster
-// over, or "". /migration alone does not: it is empty, or has the offset -1, until that controller
-// has copied the metadata.
-func (r *Registry) KRaftZnode(ctx context.Context) (string, error) {
-	paths := []string{PathController, PathMigration}
-	for i, result := range r.doAll(ctx, []zkclient.Op{zkclient.GetData(paths[0], false), zkclient.GetData(paths[1], false)}) {
-		if result.Err != nil && !errors.Is(result.Err, ErrNoNode) {
-			return "", fmt.Errorf("read %s: %w", paths[i], result.Err)
-		}
-		doc := struct {
-			ControllerEpoch int32 `json:"kraftControllerEpoch"`
-			MetadataOffset  int64 `json:"kraft_metadata_offset"`
-		}{-1, -1}
-		if json.Unmarshal(result.Data, &doc) == nil && (doc.ControllerEpoch >= 0 || doc.MetadataOffset >= 0) {
-			return paths[i], nil
-		}
+// HasKRaftController reports whether a KRaft controller has taken the cluster over.
+//
+// /controller alone decides that. A KRaft controller makes the znode persistent before it copies any metadata, and a
+// successor replaces it in one transaction. So it remains after the migration, also when those controllers are down.
+// Only an operator's rollback deletes it, and then Apache's brokers elect a controller, whatever /migration says.
+func (r *Registry) HasKRaftController(ctx context.Context) (bool, error) {
+	_, _, kraftEpoch, err := r.controller(ctx, false)
+	if errors.Is(err, ErrMalformed) { // not KRaft's work
+		return false, nil
 	}
-	return "", nil
+	return kraftEpoch >= 0, err
+}
+
+// HasMigrated reports whether a KRaft controller has copied the metadata at some time. Until then, /migration is
+// missing, empty, or has the offset -1.
+func (r *Registry) HasMigrated(ctx context.Context) (bool, error) {
+	read := r.do(ctx, zkclient.GetData(PathMigration, false))
+	if read.Err != nil && !errors.Is(read.Err, ErrNoNode) {
+		return false, fmt.Errorf("read %s: %w", PathMigration, read.Err)
+	}
+	doc := struct {
+		Offset int64 `json:"kraft_metadata_offset"`
+	}{-1}
+	return json.Unmarshal(read.Data, &doc) == nil && doc.Offset >= 0, nil
 }

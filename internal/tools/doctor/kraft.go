@@ -45,8 +45,15 @@ func readKRaft(ctx context.Context, ensemble zkclient.Config, profile string, pa
 }
 
 func readKRaftLeftovers(ctx context.Context, r *registry.Registry, partitions []cluster.TopicPartition) (left kraftLeftovers, err error) {
-	if left.path, err = r.KRaftZnode(ctx); err != nil {
-		return left, err
+	taken, err := r.HasKRaftController(ctx)
+	migrated, migratedErr := r.HasMigrated(ctx)
+	switch {
+	case err != nil || migratedErr != nil:
+		return left, cmp.Or(err, migratedErr)
+	case taken:
+		left.path = registry.PathController
+	case migrated:
+		left.path = registry.PathMigration
 	}
 	states, err := r.States(ctx, partitions)
 	if err != nil {
@@ -67,7 +74,7 @@ func (k *kraftLeftovers) check(znode string) Findings {
 	var found Findings
 	switch {
 	case k.path != "": // while KRaft is in charge, later epochs are right
-		found.add(Warning, k.path+" shows that a KRaft controller has taken this cluster over. understudy's brokers do not start with it.",
+		found.add(Warning, k.path+" shows that a KRaft controller has taken this cluster over.",
 			"During a migration that is right. After a rollback, when all KRaft controllers are stopped:", znode+" delete "+k.path)
 	case len(k.ahead) > 0:
 		found.add(Critical, "Partitions that cannot get a new leader, because KRaft has left a later controller epoch in their state: "+admin.Some(k.ahead)+".",

@@ -19,7 +19,7 @@ import (
 //   - Tiered topics, if it has no tiered storage. The remote records would be hidden, and loading a log would
 //     drop their leader epochs, without which no broker can find them.
 //   - Topics in Confluent's tiered storage, whose format is not public.
-//   - A migration to KRaft. The controller does not speak to such a broker, and ZooKeeper may lag.
+//   - A KRaft controller. It does not speak to such a broker, and ZooKeeper may lag.
 //   - Brokers of Apache Kafka that are too old to work with it (apache_peers.go).
 //
 // The ensemble knows of these, but a broker loads its logs before it connects. So it asks in a session of
@@ -64,12 +64,12 @@ func Ask(ctx context.Context, cfg Config, read func(*registry.Registry) error) e
 // checkServable asks the ensemble. Without traces, it reads the settings of all topics only if the
 // cluster has the internal topic of tiered storage.
 func checkServable(ctx context.Context, ensemble *registry.Registry, hasTier, traces bool) error {
-	switch path, err := ensemble.KRaftZnode(ctx); {
+	switch taken, err := ensemble.HasKRaftController(ctx); {
 	case err != nil:
 		return err
-	case path != "":
-		return fmt.Errorf("%s shows that this cluster has moved to KRaft, or is moving: run Apache's broker; "+
-			"after a rollback, stop the KRaft controllers, and delete the znodes %s and %s", path, registry.PathController, registry.PathMigration)
+	case taken:
+		return fmt.Errorf("%s shows that a KRaft controller has taken this cluster over: run Apache's broker; "+
+			"for a rollback, stop all KRaft controllers, and delete that znode", registry.PathController)
 	case hasTier:
 		return nil
 	}
