@@ -162,12 +162,34 @@ func (b BrokerLayers) CheckProtections() error {
 	return s.problems.err()
 }
 
+// Protections returns the names of those dynamic settings of a broker that CheckProtections compares with its server.properties.
+func Protections(dynamic map[string]string) []string {
+	return slices.DeleteFunc(sortedKeys(dynamic), func(name string) bool { return !isProtection(name) })
+}
+
+func isProtection(name string) bool {
+	_, mechanism, k := listenerKey(name)
+	switch {
+	case k == nil:
+		return isAboutListeners(name) || slices.Contains(protections, name)
+	case mechanism != "":
+		return k.name == jaasSuffix
+	}
+	return slices.Contains(protections, k.name)
+}
+
+func isAboutListeners(name string) bool {
+	return name == "listeners" || name == "listener.security.protocol.map"
+}
+
 // loses reports whether the broker is less safe without a dynamic setting, and returns its value for a message.
 func (b BrokerLayers) loses(name string) (shown string, lost bool) {
 	s, value := &settings{table: brokerKeys, values: b.Static}, strings.TrimSpace(b.Dynamic[name])
-	listener, mechanism, k := listenerKey(name)
+	listener, _, k := listenerKey(name)
 	switch {
-	case name == "listeners" || name == "listener.security.protocol.map":
+	case !isProtection(name):
+		return value, false
+	case isAboutListeners(name):
 		stored := &settings{table: brokerKeys, values: maps.Clone(b.Static)}
 		maps.Copy(stored.values, b.Dynamic)
 		open := stored.endpoints("listeners", stored.securityProtocols())
@@ -175,12 +197,12 @@ func (b BrokerLayers) loses(name string) (shown string, lost bool) {
 			return !slices.ContainsFunc(open, func(e cluster.Endpoint) bool { return e.Listener == own.Listener && e.Protocol == own.Protocol })
 		})
 	case k == nil:
-		return value, slices.Contains(protections, name) && value != s.str(name)
-	case k.name == jaasSuffix && mechanism != "":
+		return value, value != s.str(name)
+	case k.name == jaasSuffix:
 		logins := s.decrypt(name, value) // Kafka ignores what it cannot decrypt
 		return "[hidden]", len(s.problems) == 0 && !slices.Equal(strings.Fields(logins), strings.Fields(b.Static[name]))
 	}
-	return value, mechanism == "" && slices.Contains(protections, k.name) && value != s.ofListener(listener, k.name)
+	return value, value != s.ofListener(listener, k.name)
 }
 
 // holds reports whether a value is the one in effect.

@@ -85,7 +85,7 @@ func advertise(listeners, advertised []cluster.Endpoint, bound []net.Listener) (
 	out := make([]cluster.Endpoint, 0, len(advertised))
 	for _, endpoint := range advertised {
 		if endpoint.Port == 0 {
-			for i := range listeners {
+			for i := range bound {
 				if address, ok := bound[i].Addr().(*net.TCPAddr); ok && listeners[i].Listener == endpoint.Listener {
 					endpoint.Port = int32(address.Port)
 				}

@@ -183,7 +183,7 @@ type machine interface {
 	startReplication()
 }
 
-// start is the start sequence, of a server and in the simulator.
+// start is the start sequence, of a server and in the simulator. A step that can refuse belongs in Rehearse, too.
 func (b *Broker) start(ctx context.Context, m machine) error {
 	if err := b.checkPorts(); err != nil {
 		return err
@@ -212,7 +212,10 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	if err := b.dynamic.Load(ctx); err != nil {
 		return err
 	}
-	if err := b.startKeystores(ctx); err != nil {
+	if err := b.startKeystores(); err != nil {
+		return err
+	}
+	if err := b.reencryptPasswords(ctx); err != nil {
 		return err
 	}
 	if err := b.startAuthorizer(ctx); err != nil {
@@ -409,14 +412,18 @@ func (b *Broker) startHandlers() {
 // brokers would wait for responses from it.
 func (b *Broker) checkPorts() error {
 	for _, endpoint := range b.config.Listeners {
-		if b.hasServiceAddress(endpoint) {
-			continue // the machine does not have that address yet
-		}
-		if err := port.Check("listeners", endpoint.Address()); err != nil {
+		if err := b.checkPort(endpoint); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (b *Broker) checkPort(endpoint cluster.Endpoint) error {
+	if b.hasServiceAddress(endpoint) {
+		return nil // the machine does not have that address yet
+	}
+	return port.Check("listeners", endpoint.Address())
 }
 
 // startAuthenticator prepares the listeners that encrypt connections or ask for passwords.

@@ -48,7 +48,7 @@ func (b *Broker) renewedTLS(ctx context.Context) map[string]authentication.TLS {
 
 // startKeystores puts the stores that kafka-configs has set into use, before any client connects. Those of
 // server.properties are no substitute: they may have a key or an authority that was withdrawn.
-func (b *Broker) startKeystores(ctx context.Context) error {
+func (b *Broker) startKeystores() error {
 	layers := b.dynamic.Layers()
 	stores, undecrypted := layers.Stores()
 	for _, listener := range slices.Sorted(maps.Keys(stores)) {
@@ -61,7 +61,7 @@ func (b *Broker) startKeystores(ctx context.Context) error {
 				"restore the files, or change their keys in the znode /config/brokers/%d with kafka-configs --zookeeper", listener, errors.Join(err, undecrypted), b.id)
 		}
 	}
-	return b.reencryptPasswords(ctx)
+	return nil
 }
 
 // reencryptPasswords stores the dynamic passwords under a new password.encoder.secret, so that the next start does not

@@ -14,19 +14,27 @@ import (
 
 // takeServiceAddress follows the recovery of the logs, during which another broker still refuses the clients.
 func (b *Broker) takeServiceAddress(ctx context.Context) (err error) {
-	own := b.config.ServiceAddress
-	if own == nil {
+	if b.config.ServiceAddress == nil {
 		return nil
 	}
+	b.addresses, err = serviceaddress.Start(ctx, b.serviceAddressConfig())
+	return b.serviceAddressError(err)
+}
+
+func (b *Broker) serviceAddressConfig() serviceaddress.Config {
+	own := b.config.ServiceAddress
 	inside, _ := (&cluster.Broker{Endpoints: b.config.AdvertisedListeners}).Endpoint(b.config.InterBrokerListener)
-	b.addresses, err = serviceaddress.Start(ctx, serviceaddress.Config{
+	return serviceaddress.Config{
 		Self: b.id, Address: own.Address, InterBroker: inside, Command: own.Command, CommandTimeout: own.CommandTimeout,
 		Store: b.registry, Clients: b.server.ClientsAt, Logger: b.logger,
-	})
-	if err != nil {
-		return fmt.Errorf("understudy.service.address.listener: cannot take %s: %w", own.Address.Addr(), err)
 	}
-	return nil
+}
+
+func (b *Broker) serviceAddressError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("understudy.service.address.listener: cannot take %s: %w", b.config.ServiceAddress.Address.Addr(), err)
 }
 
 func (b *Broker) hasServiceAddress(endpoint cluster.Endpoint) bool {

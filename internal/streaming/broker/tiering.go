@@ -21,11 +21,15 @@ func (b *Broker) openArchive() (err error) {
 func (b *Broker) checkRemoteRecords() error {
 	for _, log := range b.logs.All() {
 		if log.HasRemote() && !b.config.Tiering.Enabled {
-			return fmt.Errorf("%s has its records before offset %d in tiered storage: keep its keys, or --tier, until they have expired or are deleted",
-				log.Path(), log.LocalStartOffset())
+			return remoteRecordsError(log.Path(), log.LocalStartOffset())
 		}
 	}
 	return nil
+}
+
+func remoteRecordsError(folder string, localStart cluster.Offset) error {
+	return fmt.Errorf("%s has its records before offset %d in tiered storage: keep its keys, or --tier, until they have expired or are deleted",
+		folder, localStart)
 }
 
 // attachTier gives the replicas their tiered storage, if the broker has one.

@@ -42,6 +42,31 @@ func EnsureChroot(ctx context.Context, config zkclient.Config) error {
 // EnsurePaths creates the persistent znodes that a broker needs, if they are missing.
 func (r *Registry) EnsurePaths(ctx context.Context) error { return r.ensure(ctx, persistentPaths) }
 
+// CheckPaths returns an error if this session may not make the znodes of EnsurePaths, or a registration. It changes
+// nothing: each creation is in a transaction whose second part fails. ZooKeeper checks the permission first, also for a
+// znode that exists.
+func (r *Registry) CheckPaths(ctx context.Context, id cluster.BrokerID) error {
+	const noVersion = -2
+	paths := append(slices.Clone(persistentPaths), BrokerPath(id))
+	ops := make([]zkclient.Op, len(paths))
+	for i, path := range paths {
+		ops[i] = zkclient.Multi(zkclient.Create(path, nil, zkclient.Persistent), zkclient.Check("/", noVersion))
+	}
+	for i, result := range r.doAll(ctx, ops) {
+		if errors.Is(result.Err, jute.NoAuth) {
+			return createError(paths[i], result.Err)
+		}
+	}
+	return nil
+}
+
+func createError(path string, err error) error {
+	if errors.Is(err, jute.NoAuth) {
+		return fmt.Errorf("create %s: %w: the znodes are protected; use the JAAS file or the certificate of the other brokers", path, err)
+	}
+	return fmt.Errorf("create %s: %w", path, err)
+}
+
 // ensure creates those of the znodes that are missing, parents first.
 func (r *Registry) ensure(ctx context.Context, paths []string) error {
 	ops := make([]Op, len(paths))
@@ -50,7 +75,7 @@ func (r *Registry) ensure(ctx context.Context, paths []string) error {
 	}
 	for i, result := range r.Execute(ctx, nil, ops) {
 		if result.Err != nil && !errors.Is(result.Err, ErrNodeExists) {
-			return fmt.Errorf("create %s: %w", paths[i], result.Err)
+			return createError(paths[i], result.Err)
 		}
 	}
 	return nil
@@ -196,6 +221,22 @@ func (r *Registry) RegisterBroker(ctx context.Context, registration Registration
 			}
 		}
 	}
+}
+
+// CheckRegistration returns the error of RegisterBroker if another broker has an address of this one, or runs with its id.
+func (r *Registry) CheckRegistration(ctx context.Context, registration Registration) error {
+	others, err := r.Brokers(ctx, false)
+	if err != nil {
+		return err
+	}
+	if err := CheckEndpoints(&registration.Broker, others); err != nil {
+		return err
+	}
+	current := r.do(ctx, zkclient.GetData(BrokerPath(registration.Broker.ID), false))
+	if current.Err == nil && registration.answers(ctx, current.Data) {
+		return takenError(&registration.Broker, &current)
+	}
+	return nil
 }
 
 // reconnectMax is ample time for a running broker to return to an ensemble that serves. If the owner of a registration

@@ -28,7 +28,8 @@ func doctorCommand() *cobra.Command {
 		Short: "List what is wrong with a cluster, a configuration file or a data directory, and what to do about it",
 		Long: `Looks at a cluster, given as for --cluster, at the coordinators HOST:PORT,HOST:PORT, at a server.properties or zoo.cfg, at the
 records in a broker's log directory, or at the files in a coordinator's dataDir. It lists what is wrong, most urgent first, with
-the remedy. It changes nothing. The exit status is 1 if there is more than notes.`,
+the remedy. With a server.properties, on the broker's machine, it names all that would keep the broker from starting. It changes
+nothing. The exit status is 1 if there is more than notes.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
@@ -70,13 +71,13 @@ func (t *target) examine(cmd *cobra.Command) (found doctor.Findings, healthy str
 	info, err := os.Stat(t.cluster)
 	if err == nil && info.IsDir() {
 		found, err := doctor.DiagnoseData(t.cluster, showProgress(cmd.ErrOrStderr()))
-		return found, healthy, err
+		return append(doctor.CheckStartIn(t.cluster), found...).Sorted(), healthy, err
 	}
 	if err == nil {
 		// Client properties name a cluster. Other files configure a server.
 		if properties, err := profile.Read(t.cluster); err != nil || !isProfile(properties) {
 			found, err := doctor.DiagnoseFile(t.cluster)
-			return found, healthy, err
+			return append(doctor.CheckStart(cmd.Context(), t.cluster), found...).Sorted(), healthy, err
 		}
 	}
 	s, err := t.connect(cmd)
@@ -88,7 +89,7 @@ func (t *target) examine(cmd *cobra.Command) (found doctor.Findings, healthy str
 	if err != nil {
 		return nil, "", err
 	}
-	found = slices.Concat(doctor.CheckLeaderless(cmd.Context(), state, s.to), doctor.Diagnose(state),
+	found = slices.Concat(doctor.CheckZnodes(cmd.Context(), state, s.to), doctor.Diagnose(state),
 		doctor.CheckMigration(state, state.ReadPrograms(cmd.Context(), s.Client))).Sorted()
 	return found, fmt.Sprintf("Nothing is wrong. Brokers: %d, topics: %d, partitions: %d, coordinators: %d.",
 		len(state.Brokers), len(state.Topics), state.PartitionCount(), len(state.Members)), nil
@@ -118,7 +119,8 @@ func (t *target) examineEnsemble(ctx context.Context, noBroker error) (found doc
 		return nil, "", noBroker
 	}
 	members := admin.AskEnsemble(ctx, ensemble)
-	return doctor.CheckEnsemble(members).Sorted(), fmt.Sprintf("Nothing is wrong. Coordinators: %d.", len(members)), nil
+	found = append(doctor.CheckEnsemble(members), doctor.CheckZnodesAt(ctx, &admin.ClusterState{Members: members}, ensemble, to.Profile)...)
+	return found.Sorted(), fmt.Sprintf("Nothing is wrong. Coordinators: %d.", len(members)), nil
 }
 
 // showProgress returns a function that shows on a terminal how much is checked.

@@ -44,6 +44,24 @@ func TestDoctorNamesTheUserWhoMayNotReadMyid(t *testing.T) {
 	}
 }
 
+func TestDoctorNamesTheUserWhoMayNotWriteLogs(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "server.properties")
+	logs := filepath.Join(dir, "logs")
+	must.NoError(t, os.WriteFile(path, []byte("listeners=PLAINTEXT://127.0.0.1:0\nzookeeper.connect=127.0.0.1:1\nlog.dirs="+logs), 0o644))
+	must.NoError(t, os.Mkdir(logs, 0o555))
+	for _, open := range []string{filepath.Dir(dir), dir, path} {
+		must.NoError(t, os.Chmod(open, 0o755))
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // there is no ensemble to wait for
+	defer dropRoot()()
+	found := doctor.CheckStart(ctx, path)
+	if len(found) == 0 || !strings.Contains(found[0].Problem, "as this user: log directory "+logs) {
+		t.Errorf("%v", found)
+	}
+}
+
 // TestDoctorNamesUnreadableFiles takes the permissions from each file and folder of a broker and a coordinator in turn.
 func TestDoctorNamesUnreadableFiles(t *testing.T) {
 	t.Parallel()

@@ -1,11 +1,9 @@
 package doctor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -45,17 +43,8 @@ func DiagnoseFile(path string) (Findings, error) {
 			advice = slices.Concat(adviseBroker(broker), adviseTokens(broker), adviseWayBack(broker))
 		}
 	}
-	var problems config.Problems
-	if errors.As(err, &problems) {
-		for _, problem := range problems {
-			remedy := problem.Remedy
-			problem.Remedy = ""
-			verdict := "The server refuses to start: "
-			if strings.Contains(problem.Reason, fs.ErrPermission.Error()) {
-				verdict, remedy = "The server would not start as this user: ", "if it runs as another user, run doctor as that one; otherwise correct the permissions"
-			}
-			found.add(Critical, verdict+problem.String()+".", sentence(cmp.Or(remedy, "correct the value"))).reason = problem.Reason
-		}
+	if errors.As(err, new(config.Problems)) {
+		found.addRefusal(err)
 	} else if err != nil {
 		return nil, err
 	}

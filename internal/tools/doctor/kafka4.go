@@ -45,7 +45,11 @@ func CheckKafka4(ctx context.Context, s *admin.ClusterState, client *admin.Clien
 	if err != nil {
 		return nil, err
 	}
-	left, err := checkKRaft(ctx, s, to, partitionsWhere(s, func(*admin.Partition) bool { return true }))
+	var left Findings
+	ensemble, err := ensembleOf(s, to)
+	if err == nil {
+		left, err = readZnodes(ctx, s, ensemble, to.Profile, true)
+	}
 	if err != nil {
 		left.add(Warning, "The ensemble is not checked for leftovers of an earlier migration: "+err.Error()+".",
 			"Run this where the ensemble can be reached, with its settings in the profile.")

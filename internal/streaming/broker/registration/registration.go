@@ -82,14 +82,16 @@ func (k *Keeper) Registry() *registry.Registry { return k.registry }
 // Epoch returns the broker epoch: the czxid of the current registration.
 func (k *Keeper) Epoch() cluster.BrokerEpoch { return cluster.BrokerEpoch(k.epoch.Load()) }
 
+var errNoID = errors.New("broker.id is not set and broker.id.generation.enable is false: set broker.id")
+
 // Join connects to ZooKeeper, determines the broker's id, ends the session that an
 // earlier process left, and compares the logs with the ensemble.
 func (k *Keeper) Join(ctx context.Context, logs *commitlog.Manager) error {
 	k.logs = logs
-	if err := k.connect(ctx); err != nil {
+	if err := k.connect(ctx, true); err != nil {
 		return err
 	}
-	if err := checkServable(ctx, k.registry, k.config.Tiering.Enabled, false); err != nil {
+	if err := checkServable(ctx, k.registry, Newcomer{HasTier: k.config.Tiering.Enabled}); err != nil {
 		return err
 	}
 	if err := k.checkPeers(ctx, k.registry); err != nil {
@@ -107,7 +109,7 @@ func (k *Keeper) Join(ctx context.Context, logs *commitlog.Manager) error {
 	}
 	if k.id == cluster.NoBroker {
 		if !k.config.IDGeneration {
-			return errors.New("broker.id is not set and broker.id.generation.enable is false: set broker.id")
+			return errNoID
 		}
 		if k.id, err = k.registry.GenerateBrokerID(ctx, k.config.ReservedBrokerMaxID); err != nil {
 			return err

@@ -28,19 +28,16 @@ import (
 // CheckBeforeLogs returns an error if the logs must not be opened, and otherwise commitlog.Config.Tiered. It writes nothing.
 // cfg is for that session.
 func (k *Keeper) CheckBeforeLogs(ctx context.Context, cfg Config, fs vfs.FS) (isTiered func(topic string) bool, err error) {
-	k.apacheDirs = slices.ContainsFunc(cfg.LogDirs, func(dir string) bool { return logdir.MadeByApache(fs, dir) })
-	traces := cfg.Tiering.Enabled || slices.ContainsFunc(cfg.LogDirs, func(dir string) bool { return commitlog.MayBeForeign(fs, dir) })
-	if !traces && !k.apacheDirs {
+	newcomer := newcomerOf(cfg, fs)
+	k.apacheDirs = newcomer.FromApache
+	if !newcomer.HasTraces && !newcomer.FromApache {
 		return nil, nil
 	}
 	err = Ask(ctx, cfg, func(ensemble *registry.Registry) error {
 		if err := k.checkPeers(ctx, ensemble); err != nil {
 			return err
 		}
-		if err := checkForeignTiering(ctx, ensemble); err != nil {
-			return err
-		}
-		if err := checkServable(ctx, ensemble, cfg.Tiering.Enabled, traces); err != nil || !cfg.Tiering.Enabled {
+		if err := checkServable(ctx, ensemble, newcomer); err != nil || !cfg.Tiering.Enabled {
 			return err
 		}
 		tiered, err := tieredTopics(ctx, ensemble)
@@ -50,51 +47,112 @@ func (k *Keeper) CheckBeforeLogs(ctx context.Context, cfg Config, fs vfs.FS) (is
 	return isTiered, err
 }
 
-// Ask reads the ensemble in a session of its own, before the broker has joined it.
+// Ask reads the ensemble in a session of its own, before the broker has joined it. It does not create the chroot.
 func Ask(ctx context.Context, cfg Config, read func(*registry.Registry) error) error {
 	session := New(cfg)
 	defer session.Stop()
-	if err := session.connect(ctx); err != nil {
+	if err := session.connect(ctx, false); err != nil {
 		return err
 	}
 	defer func() { _ = session.Client().Close() }() // otherwise it expires
 	return read(session.registry)
 }
 
-// checkServable asks the ensemble. Without traces, it reads the settings of all topics only if the
-// cluster has the internal topic of tiered storage.
-func checkServable(ctx context.Context, ensemble *registry.Registry, hasTier, traces bool) error {
-	switch taken, err := ensemble.HasKRaftController(ctx); {
-	case err != nil:
-		return err
-	case taken:
-		return fmt.Errorf("%s shows that a KRaft controller has taken this cluster over: run Apache's broker; "+
-			"for a rollback, stop all KRaft controllers, and delete that znode", registry.PathController)
-	case hasTier:
-		return nil
+// Newcomer describes a broker that is to start.
+type Newcomer struct {
+	HasTier    bool
+	HasTraces  bool // its settings or log directories show tiered storage or KRaft
+	FromApache bool // Apache's broker has made one of its log directories
+}
+
+func newcomerOf(cfg Config, fs vfs.FS) Newcomer {
+	anyDir := func(is func(vfs.FS, string) bool) bool {
+		return slices.ContainsFunc(cfg.LogDirs, func(dir string) bool { return is(fs, dir) })
 	}
-	if !traces {
+	return Newcomer{
+		HasTier:    cfg.Tiering.Enabled,
+		HasTraces:  cfg.Tiering.Enabled || anyDir(commitlog.MayBeForeign),
+		FromApache: anyDir(logdir.MadeByApache),
+	}
+}
+
+// Obstacle is something in the ensemble that keeps a broker from starting.
+type Obstacle struct {
+	Cause, Remedy string
+	Znode         string // the remedy ends with its deletion; "": none
+}
+
+func (o *Obstacle) Error() string { return o.Cause + ": " + o.Remedy }
+
+func checkServable(ctx context.Context, ensemble *registry.Registry, newcomer Newcomer) error {
+	found, err := Obstacles(ctx, ensemble, newcomer)
+	if len(found) > 0 {
+		return found[0]
+	}
+	return err
+}
+
+// Obstacles returns why a broker cannot serve the data of a cluster. A start and doctor both ask here. After an error,
+// it returns those that it has found before.
+func Obstacles(ctx context.Context, ensemble *registry.Registry, newcomer Newcomer) (found []*Obstacle, err error) {
+	for _, check := range []func(context.Context, *registry.Registry, Newcomer) (*Obstacle, error){checkKRaft, checkForeignTiering, checkTiering} {
+		obstacle, err := check(ctx, ensemble, newcomer)
+		if err != nil {
+			return found, err
+		}
+		if obstacle != nil {
+			found = append(found, obstacle)
+		}
+	}
+	return found, nil
+}
+
+func checkKRaft(ctx context.Context, ensemble *registry.Registry, _ Newcomer) (*Obstacle, error) {
+	taken, err := ensemble.HasKRaftController(ctx)
+	if !taken {
+		return nil, err
+	}
+	return &Obstacle{
+		Cause:  registry.PathController + " shows that a KRaft controller has taken this cluster over",
+		Remedy: "run Apache's broker; for a rollback, stop all KRaft controllers, and delete that znode",
+		Znode:  registry.PathController,
+	}, err
+}
+
+func checkForeignTiering(ctx context.Context, ensemble *registry.Registry, newcomer Newcomer) (*Obstacle, error) {
+	if !newcomer.HasTraces && !newcomer.FromApache {
+		return nil, nil
+	}
+	const key = config.ForeignTieringKey
+	topics, err := topicsWith(ctx, ensemble, key, func(value string) bool { return config.IsForeignTiering(key, value) })
+	if len(topics) == 0 {
+		return nil, err
+	}
+	return &Obstacle{
+		Cause:  fmt.Sprintf("topics with %s=true (%d, such as %s) keep records in Confluent's tiered storage, which understudy cannot read", key, len(topics), topics[0]),
+		Remedy: config.ForeignTieringRemedy,
+	}, nil
+}
+
+// checkTiering reads the settings of all topics only after traces, or if the cluster has the internal topic of tiered storage.
+func checkTiering(ctx context.Context, ensemble *registry.Registry, newcomer Newcomer) (*Obstacle, error) {
+	if newcomer.HasTier {
+		return nil, nil
+	}
+	if !newcomer.HasTraces {
 		found, err := ensemble.TopicAssignments(ctx, []string{cluster.RemoteMetadataTopic}, false)
 		if err != nil || len(found) == 0 {
-			return err
+			return nil, err
 		}
 	}
 	tiered, err := tieredTopics(ctx, ensemble)
 	if len(tiered) == 0 {
-		return err
+		return nil, err
 	}
-	return fmt.Errorf("topics with remote.storage.enable=true (%d, such as %s) keep records in tiered storage: "+
-		"set remote.log.storage.system.enable=true, and the store's keys as on the other brokers", len(tiered), tiered[0])
-}
-
-func checkForeignTiering(ctx context.Context, ensemble *registry.Registry) error {
-	const key = config.ForeignTieringKey
-	topics, err := topicsWith(ctx, ensemble, key, func(value string) bool { return config.IsForeignTiering(key, value) })
-	if len(topics) == 0 {
-		return err
-	}
-	return fmt.Errorf("topics with %s=true (%d, such as %s) keep records in Confluent's tiered storage, which understudy cannot read: %s",
-		key, len(topics), topics[0], config.ForeignTieringRemedy)
+	return &Obstacle{
+		Cause:  fmt.Sprintf("topics with remote.storage.enable=true (%d, such as %s) keep records in tiered storage", len(tiered), tiered[0]),
+		Remedy: "set remote.log.storage.system.enable=true, and the store's keys as on the other brokers",
+	}, nil
 }
 
 // tieredTopics returns their names, sorted.

@@ -93,7 +93,7 @@ func (k *Keeper) ClientConfig() zkclient.Config {
 }
 
 // connect begins the first session. Each connection has the whole timeout, and the lookups before them do not count.
-func (k *Keeper) connect(ctx context.Context) error {
+func (k *Keeper) connect(ctx context.Context, createChroot bool) error {
 	if config := k.config.ZooKeeperTLS; config != nil {
 		var err error
 		if k.endpoint, err = keystore.NewEndpoint(*config, k.logger); err != nil {
@@ -111,10 +111,12 @@ func (k *Keeper) connect(ctx context.Context) error {
 		unresolved = k.config.AwaitNames(ctx, k.ClientConfig())
 	}
 	timeout := cmp.Or(max(k.config.ZooKeeperConnectionTimeout, 0), k.config.ZooKeeperSessionTimeout)
-	creating, cancel := k.runner.WithTimeout(ctx, timeout)
-	defer cancel()
-	if err := registry.EnsureChroot(creating, k.ClientConfig()); err != nil {
-		return k.connectError(err, unresolved)
+	if createChroot {
+		creating, cancel := k.runner.WithTimeout(ctx, timeout)
+		defer cancel()
+		if err := registry.EnsureChroot(creating, k.ClientConfig()); err != nil {
+			return k.connectError(err, unresolved)
+		}
 	}
 	connecting, cancel := k.runner.WithTimeout(ctx, timeout)
 	defer cancel()

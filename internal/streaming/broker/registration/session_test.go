@@ -96,11 +96,11 @@ func TestALookupDoesNotCountAgainstTheFirstConnection(t *testing.T) {
 			},
 		})
 		defer keeper.Stop()
-		if err := keeper.connect(t.Context()); err != nil {
+		if err := keeper.connect(t.Context(), true); err != nil {
 			t.Error(err)
 		}
 		unresolved = errors.New("no such host")
-		if err := keeper.connect(t.Context()); !errors.Is(err, unresolved) || strings.Contains(err.Error(), "running") {
+		if err := keeper.connect(t.Context(), true); !errors.Is(err, unresolved) || strings.Contains(err.Error(), "running") {
 			t.Errorf("without an address: %v", err)
 		}
 	})
