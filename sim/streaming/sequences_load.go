@@ -127,6 +127,9 @@ func (l *load) append(b *broker, value int, options record.BuilderOptions, done 
 	request := replication.AppendRequest{
 		Parts: []replication.AppendPart{{TP: l.part.tp, Records: batch}}, Acks: l.records[value].acks, Timeout: 30 * time.Second, Origin: commitlog.Client,
 	}
+	if request.Acks == replication.AcksAll {
+		request.Parts[0].Sequenced = batch
+	}
 	sent := l.p.Now()
 	ask := func() {
 		b.rep.Append(request, func(results []replication.AppendResult) {

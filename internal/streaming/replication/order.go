@@ -53,7 +53,8 @@ type refusedBatch struct {
 	// The partition at that time, according to the metadata.
 	topicID     cluster.TopicID
 	leaderEpoch cluster.LeaderEpoch
-	heldBack    int // how often a later batch has come since
+	heldBack    int   // how often a later batch has come since
+	masked      int32 // the latest batch that got cause for a gap, or this one
 }
 
 const (
@@ -99,8 +100,13 @@ func (m *Manager) earlierLocked(part *AppendPart) (first refusedBatch, found boo
 		r.any.Store(len(r.first) > 0)
 	}
 	first, found = r.first[producerOf(part)]
-	ahead := (part.Sequenced.BaseSequence() - first.sequence) & math.MaxInt32 // sequence numbers wrap
-	return first, found && ahead > 0 && ahead < 1<<30 && first.holds(part.TP, image, now)
+	return first, found && follows(part.Sequenced.BaseSequence(), first.sequence) && first.holds(part.TP, image, now)
+}
+
+// follows reports whether one sequence number comes after another. They wrap.
+func follows(sequence, other int32) bool {
+	ahead := (sequence - other) & math.MaxInt32
+	return ahead > 0 && ahead < 1<<30
 }
 
 // NoteRefusal is called for a part that is not appended, before the producer's next request is handled. Append
@@ -111,22 +117,25 @@ func (m *Manager) NoteRefusal(part *AppendPart, err error) {
 	}
 	image := m.config.Metadata.Image()
 	state, _ := image.Partition(part.TP)
-	entry := refusedBatch{part.Sequenced.BaseSequence(), err, m.running(), image.TopicID(part.TP.Topic), state.LeaderEpoch, 0}
+	entry := refusedBatch{
+		sequence: part.Sequenced.BaseSequence(), cause: err, at: m.running(),
+		topicID: image.TopicID(part.TP.Topic), leaderEpoch: state.LeaderEpoch,
+	}
 	if errors.Is(err, errNotLeader) || errors.Is(err, kerr.UnknownTopicOrPartition) {
 		entry.cause = errNotLeader
 	}
-	r, at := &m.refused, producerOf(part)
-	at.tp.Topic = strings.Clone(at.tp.Topic) // the request's buffer is used again
+	r := &m.refused
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if first, found := m.earlierLocked(part); found {
 		entry.sequence = first.sequence
 	}
+	entry.masked = entry.sequence
 	if r.first == nil {
 		r.first = map[producerAt]refusedBatch{}
 	}
-	if _, noted := r.first[at]; noted || len(r.first) < refusalsMax {
-		r.first[at] = entry
+	if _, noted := r.first[producerOf(part)]; noted || len(r.first) < refusalsMax {
+		r.putLocked(part, entry)
 		r.any.Store(true)
 	}
 }
@@ -143,7 +152,7 @@ func (m *Manager) CheckOrder(part *AppendPart, log *commitlog.Log) error {
 
 // gapError returns the error for a part that its log has found to be out of sequence.
 func (m *Manager) gapError(part *AppendPart, err error) error {
-	if first, found := m.earlier(part); found && m.running() < first.at+shortRefusal {
+	if first, found := m.earlier(part); found && m.running() < first.at+shortRefusal && m.refused.mask(part) {
 		return first.cause
 	}
 	if m.mayBeReplaced(part.TP) {
@@ -160,11 +169,30 @@ func (m *Manager) earlier(part *AppendPart) (first refusedBatch, found bool) {
 	defer m.refused.mu.Unlock()
 	if first, found = m.earlierLocked(part); found {
 		first.heldBack++
-		at := producerOf(part)
-		at.tp.Topic = strings.Clone(at.tp.Topic) // an assignment replaces the key, too
-		m.refused.first[at] = first
+		m.refused.putLocked(part, first)
 	}
 	return first, found
+}
+
+// mask reports whether a batch meets the gap for the first time since the refusal. A producer repeats its batches in
+// order, so one that repeats only a later batch no longer has the refused one: another leader has acknowledged it, and
+// this log lacks it, as after an unclean election. The producer has to learn of that gap.
+func (r *refusedBatches) mask(part *AppendPart) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	first, found := r.first[producerOf(part)]
+	if !found || !follows(part.Sequenced.BaseSequence(), first.masked) {
+		return false
+	}
+	first.masked = part.Sequenced.BaseSequence()
+	r.putLocked(part, first)
+	return true
+}
+
+func (r *refusedBatches) putLocked(part *AppendPart, first refusedBatch) {
+	at := producerOf(part)
+	at.tp.Topic = strings.Clone(at.tp.Topic) // the request's buffer is used again, and an assignment replaces the key, too
+	r.first[at] = first
 }
 
 // stored is called when a log has a part. From then on the log keeps the order.

@@ -57,6 +57,12 @@ func TestRefusedBatchIsNotOvertaken(t *testing.T) {
 	send(part(2, 0, 1), AcksLeader, nil)
 	send(part(2, 0, 3), AcksLeader, kerr.OutOfOrderSequenceNumber)
 
+	// Another leader has acknowledged the refused batch, and lost it. The producer repeats only the later ones.
+	m.NoteRefusal(new(part(2, 0, 2)), errNotLeader)
+	send(part(2, 0, 3), AcksLeader, kerr.NotLeaderForPartition)
+	send(part(2, 0, 4), AcksLeader, kerr.NotLeaderForPartition)
+	send(part(2, 0, 3), AcksLeader, kerr.OutOfOrderSequenceNumber)
+
 	m.NoteRefusal(new(part(3, 0, 5)), logdir.ErrFull)
 	send(part(3, 0, 6), AcksLeader, logdir.ErrFull)
 	send(part(3, 1, 9), AcksLeader, nil) // the producer has given the batch up
