@@ -228,9 +228,13 @@ func (b *broker) endWrite() {
 // State is Connected unless the broker is cut off from the ensemble.
 func (c *zkClient) State() zkclient.State {
 	state := zkclient.Disconnected
-	if c.expired {
+	switch {
+	case c.expired:
 		state = zkclient.Expired
-	} else if !c.b.w.network.split(node(c.b.id), ensembleNode) {
+	case c.b.w.network.split(node(c.b.id), ensembleNode):
+		c.detached = true
+	case !c.detached || c.b.w.ensemble.sessions[c.id] != nil: // the handshake of a new connection tells of the session's end
+		c.detached = false
 		return zkclient.Connected
 	}
 	// With witnesses, the peers may now end a pause. The broker is then held to the rules for one that was never paused.

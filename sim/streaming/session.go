@@ -22,6 +22,8 @@ type zkClient struct {
 	id      jute.SessionID
 	config  zkclient.Config
 	expired bool
+	// detached is set from the loss of the connection until the next one.
+	detached bool
 }
 
 // noShutdown has the methods of a client that only Broker.Shutdown calls, which is not simulated. They panic.
