@@ -18,6 +18,7 @@ const (
 	EnsembleElection = time.Second     // on top, if the ensemble's leader fails, too
 	LateBroker       = 3 * time.Second // on top, for a broker that may have answered late before
 	LastMoments      = 50 * time.Millisecond
+	AheadAfter       = 500 * time.Millisecond // of lag behind acks=1
 	LastSecond       = time.Second
 	Outlasting       = 1500 * time.Millisecond // failures that are so far apart have a known order
 

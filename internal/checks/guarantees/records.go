@@ -129,7 +129,7 @@ func (h *history) continuesWithout(missing int, power Fault) bool {
 
 // orderKnownAt returns from when the controller knows that a replica which still runs has outlasted a loss of power.
 func (h *history) orderKnownAt(power Fault) time.Duration {
-	if !h.keepsController() || h.during(Cut, power.From) || h.answeredLate(power) {
+	if !h.keepsController() {
 		return h.replacedAt(power)
 	}
 	return min(h.replacedAt(power), power.From+Outlasting)
@@ -171,9 +171,6 @@ func (h *history) uncopiedLosses() (losses Losses) {
 		for _, leader := range those(h.Replicas, f.concerns) {
 			if span, because := h.uncopied(f, leader); because != "" {
 				losses = append(losses, Loss{Span: span, Leader: leader, Because: because})
-			}
-			if f.Kind == Isolation && f.To-f.From >= h.Session { // as in Kafka, it learns of its session's end only when it is back
-				losses = append(losses, Loss{Span: Span{f.To, f.To + Failover}, Leader: leader, Because: onlyIfCopied})
 			}
 			if f.Kind == Cut { // the leader can be replaced for it at any time
 				losses = append(losses, Loss{Span{f.From, f.To + Failover}, leader, LastMoments, lastMoments})

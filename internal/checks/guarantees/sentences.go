@@ -19,11 +19,12 @@ const (
 	needsMajority Sentence = "A majority of the brokers reach each other and the ensemble"
 
 	ensembleElects Sentence = "| the ensemble's leader fails with it | up to 1 s more |"
-	answeredLate   Sentence = "| it has answered late in the last minute | up to 3 s more |"
+	answeredLate   Sentence = "| in the last minute, it has answered late, or any broker was isolated | up to 3 s more |"
 	noMajority     Sentence = "| no majority is left, as with one of two brokers | 18 s, as in Kafka |"
 	leaderIsAhead  Sentence = "| `acks=1` has put it half a second ahead of all followers | 18 s more, also for `acks=all` |"
 
-	waitsAWhile     Sentence = "| any others | 10 s if `min.insync.replicas` are back, otherwise 60 s |"
+	waitsAWhile     Sentence = "| any others | 10 s, or 60 s in the cases below |"
+	waitsLonger     Sentence = "a replica outside the ISR is back with more records than those in it"
 	waitsForTheLast Sentence = "If the leader then fails, too, that follower may lack acknowledged records. It is not elected"
 	waitsForADisk   Sentence = "| have lost their disks | without a limit;"
 )

@@ -135,7 +135,7 @@ func (h *history) replacement(at time.Duration) (longest time.Duration, because 
 // timeFor returns the time that the tables have for a broker's fault, and the last row that adds to it.
 func (h *history) timeFor(f Fault) (limit time.Duration, because Sentence) {
 	switch {
-	case h.during(Cut, f.From):
+	case f.Kind == Cut:
 		limit, because = BrokenLinks, linksBreak
 	case f.Kind == Hang:
 		limit, because = HungDisk, diskHangs
@@ -173,7 +173,7 @@ func (h *history) mayBeAhead(f Fault) bool {
 	if h.any(func(e Fault) bool { return e != f && e.Kind != Lag && e.concerns(h.Replicas[0]) && e.From <= f.From }) {
 		leaders = h.Replicas
 	}
-	keepsUp := func(b int) bool { return h.behindSince(b, f.From) >= f.From-together }
+	keepsUp := func(b int) bool { return h.behindSince(b, f.From) > f.From-AheadAfter }
 	return h.Acks1 && slices.ContainsFunc(leaders, func(leader int) bool {
 		return f.concerns(leader) && !slices.ContainsFunc(h.otherReplicas(leader), keepsUp)
 	})
@@ -229,7 +229,7 @@ func (h *history) keepsController() bool {
 // failsWithoutEnsemble reports whether a broker has failed that was not replaced before the ensemble went down.
 func (h *history) failsWithoutEnsemble(at time.Duration) bool {
 	return h.any(func(down Fault) bool {
-		unreplaced := func(f Fault) bool { return f.Broker != 0 && down.From < f.From+Failover && f.From <= at }
+		unreplaced := func(f Fault) bool { return h.isReplica(f.Broker) && down.From < f.From+Failover && f.From <= at }
 		return down.Kind == EnsembleDown && down.Has(at) && h.any(unreplaced)
 	})
 }
@@ -279,7 +279,10 @@ func (s *sweep) waitWithoutSurvivor(at time.Duration, back []int) delay {
 	if cause == Restart {
 		return delay{max(s.ReplicaWait, s.Session), cause, oneStaysDown}
 	}
-	return delay{s.sessionsLeft(at) + longWaits*s.ReplicaWait, Outage, waitsAWhile}
+	if len(common(common(hurt, last), back)) > 0 && len(back) > 1 { // another one may have outlived its records
+		return delay{s.sessionsLeft(at) + longWaits*s.ReplicaWait, Outage, waitsLonger}
+	}
+	return delay{s.sessionsLeft(at) + s.ReplicaWait, Outage, waitsAWhile}
 }
 
 // fellWithTheLast reports whether one of some replicas was far from being replaced when the last broker lost its power.
