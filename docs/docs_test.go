@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"understudy/internal/platform/metric"
 )
 
 // files returns the repository's files with an ending, by path from here.
@@ -106,6 +108,25 @@ func TestPrivateTagsAndZnodesAreListed(t *testing.T) {
 			if !strings.Contains(page, cmp.Or(match[3], match[2]+" | `"+match[1])+"`") {
 				t.Errorf("private-protocol.md lacks %s of %s", match[0], path)
 			}
+		}
+	}
+}
+
+func TestOurMetricsHaveHelp(t *testing.T) {
+	name := regexp.MustCompile(`"(understudy_[a-z_]+)"`)
+	uses := map[string]int{}
+	for path, text := range files(t, ".go") {
+		if strings.HasPrefix(path, filepath.Join("..", "internal")) && !strings.HasSuffix(path, "_test.go") {
+			for _, match := range name.FindAllStringSubmatch(text, -1) {
+				uses[match[1]]++
+			}
+		}
+	}
+	for name, count := range uses {
+		if metric.Help(name) == "" {
+			t.Errorf("internal/platform/metric/help.go lacks %s", name)
+		} else if count == 1 {
+			t.Errorf("internal/platform/metric/help.go explains %s, which no server has", name)
 		}
 	}
 }

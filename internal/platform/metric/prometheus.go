@@ -31,6 +31,9 @@ func WritePrometheus(w io.Writer, list []Metric, quantiles []string) error {
 	out := bufio.NewWriterSize(w, 64<<10)
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		metrics := byName[name]
+		if text := Help(name); text != "" {
+			_, _ = out.WriteString("# HELP " + name + " " + text + "\n")
+		}
 		_, _ = out.WriteString("# TYPE " + name + " " + typeNames[metrics[0].Kind] + "\n")
 		for _, m := range metrics {
 			if m.Kind != Summary {

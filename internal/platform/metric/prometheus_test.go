@@ -16,6 +16,7 @@ func TestWritePrometheus(t *testing.T) {
 		{Name: "a", Value: 2, Labels: []Label{{"topic", "x\xffy\nz"}}},
 		{Name: "b_total", Kind: Counter, Value: 1e15, Labels: []Label{{"topic", "x"}}},
 		{Name: "c", Kind: Summary, Times: &times, Labels: []Label{{"request", "Fetch"}}},
+		{Name: "understudy_leaderless_ms", Value: 7},
 	}, []string{"0.50"})
 	want := `# TYPE a gauge
 a{topic="x\"y\\z",partition="1"} 0.25
@@ -27,6 +28,9 @@ b_total{topic="x"} 1e+15
 c{request="Fetch",quantile="0.50"} 2
 c_sum{request="Fetch"} 6
 c_count{request="Fetch"} 3
+# HELP understudy_leaderless_ms Milliseconds for which partitions had no leader.
+# TYPE understudy_leaderless_ms gauge
+understudy_leaderless_ms 7
 `
 	if err != nil || out.String() != want {
 		t.Errorf("%v, got\n%s\nwant\n%s", err, &out, want)
