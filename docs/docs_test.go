@@ -58,6 +58,17 @@ func TestLinks(t *testing.T) {
 	}
 }
 
+func TestTheIndexListsEveryPage(t *testing.T) {
+	pages := files(t, ".md")
+	index := pages[filepath.Join("..", "docs", "README.md")]
+	for path := range pages {
+		name := filepath.Base(path)
+		if filepath.Dir(path) == filepath.Join("..", "docs") && name != "README.md" && !strings.Contains(index, "]("+name+")") {
+			t.Errorf("docs/README.md lacks %s", name)
+		}
+	}
+}
+
 func hasAnchor(page, anchor string) bool {
 	punctuation := regexp.MustCompile(`^#+ |[^\w -]`)
 	for line := range strings.Lines(strings.ToLower(page)) {

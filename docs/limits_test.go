@@ -85,6 +85,7 @@ var testsOfLimits = map[string]string{
 	"broker: events in the [election journal](explain.md)":       "streaming/journal.TestWavesAreBounded",
 	"broker: repeated entries of a request":                      "streaming/broker.TestLimits",
 	"broker: connections to an HTTP port":                        "process/web.TestIdleConnectionsMakeRoom",
+	"broker: a decoded batch in commands":                        "tools/admin.TestCrowdedBatches",
 	"broker: a decoded batch in the console":                     "tools/admin.TestCrowdedBatches",
 	"broker: connections, by file descriptors":                   "platform/descriptors.TestConnectionsLeaveRoomForFiles",
 }

@@ -17,7 +17,7 @@ import (
 
 // compareWithEnsemble compares this broker's logs with what the ensemble knows of them. It runs before
 // the broker is registered, because from then on ids and leader epochs are given out. It repairs what has
-// one right answer, and logs the rest. docs/disk-and-ensemble.md has the remedies. unbound means that
+// one right answer, and logs the rest. docs/after-a-restart.md has the remedies. unbound means that
 // no meta.properties had a cluster id, and newDisk that one was missing.
 func (k *Keeper) compareWithEnsemble(ctx context.Context, unbound, newDisk bool) error {
 	logs := k.logs.All()
