@@ -297,3 +297,24 @@ func TestFailedSyncOfASnapshotStopsTheMember(t *testing.T) {
 		}
 	})
 }
+
+// Its vote could elect a member that lacks the entries which the log had.
+func TestAMemberWithAZeroedLogDoesNotVote(t *testing.T) {
+	c := newSteppedCluster(t)
+	leader := c.awaitLeader(t)
+	c.write(t, leader, 1, 2, 3)
+	for id := range znode.MemberID(3) {
+		c.kill(id + 1)
+	}
+	zeros := make([]byte, fileSize(t, c.disks[0], firstSegment))
+	must.NoError(t, vfs.WriteFile(c.disks[0], firstSegment, zeros, true))
+	zeroed := c.start(t, 1)
+	c.start(t, 2)
+	if c.run(t, func() bool { return c.leader() != nil || !zeroed.Recovering() }) {
+		t.Fatalf("the member takes part: %+v", zeroed.Status())
+	}
+	c.start(t, 3)
+	if !c.run(t, func() bool { return !zeroed.Recovering() && c.leader() != nil }) {
+		t.Fatalf("the member is still recovering: %+v", zeroed.Status())
+	}
+}

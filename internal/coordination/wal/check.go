@@ -54,14 +54,10 @@ func (l *Log) checkSegment(number uint32, last bool) error {
 	if err != nil {
 		return err
 	}
-	ok, err := checkSegmentHeader(data)
-	if err != nil {
+	if err := checkBeginning(path, data); err != nil {
 		return err
 	}
-	if !ok && !last {
-		return &CorruptionError{File: path, Cause: "the segment's header is damaged"}
-	}
-	at := min(segmentHeader, len(data))
+	at := segmentHeader
 	sequence, _, _ := parseFrameHeader(data[at:])
 	for at < len(data) {
 		size, cause := parseFrame(data[at:], sequence, func(int, record) error { return nil })

@@ -112,30 +112,27 @@ func TestKilledBeforeNamesAreDurable(t *testing.T) {
 	}
 }
 
-// TestIncompleteSegmentStaysRemoved: a start removes a segment that a crash left without a header,
-// and continues to write the one before. The removed name must not reappear after the next power
-// failure, which may tear the last frame of the earlier segment.
-func TestIncompleteSegmentStaysRemoved(t *testing.T) {
-	mem := vfs.NewMem()
-	small := func(o *Options) { o.SegmentBytes = 100 }
-	l := openLog(t, mem, small)
-	fill(t, l, 1, 1, 1)
-	written, unborn := l.active.path, l.segmentPath(l.active.number+1)
-	_ = l.Abandon()
-	clone := mem.Clone()
-	l = openLog(t, killBefore(clone, vfs.OpWrite, unborn, 1), small)
-	if err := l.Append([]Write{{Entries: []*pb.Entry{entry(2, 1, "b")}}}); !errors.Is(err, errKilled) {
-		t.Fatalf("the append gave %v", err)
-	}
-	large := func(o *Options) { o.SegmentBytes, o.Stepped = 10_000, true }
-	for seed := range int64(50) {
-		disk := clone.Clone() // kill -9
-		l = openLog(t, killBefore(disk, vfs.OpSync, written, 1), large)
-		if err := l.Append([]Write{{Entries: []*pb.Entry{entry(2, 1, strings.Repeat("b", 2000))}}}); !errors.Is(err, errKilled) {
-			t.Fatalf("the append gave %v", err)
+// TestNoCrashLeavesAnUnfinishedSegment: the process dies, or the power fails, before each operation of a roll.
+func TestNoCrashLeavesAnUnfinishedSegment(t *testing.T) {
+	mem, random := vfs.NewMem(), rand.New(rand.NewSource(1))
+	var disks []*vfs.Mem
+	rolling := false
+	l := openLog(t, vfs.WithFaults(mem, func(vfs.Operation, string) error {
+		if rolling {
+			disks = append(disks, mem.Clone(), mem.Crash(nil), mem.Crash(random))
 		}
-		if _, err := tryOpen(disk.Crash(rand.New(rand.NewSource(seed))), large); err != nil {
-			t.Fatalf("power loss %d: %v", seed, err)
+		return nil
+	}), func(o *Options) { o.SegmentBytes, o.Stepped = 100, true })
+	fill(t, l, 1, 1, 1)
+	want, before := content(t, l), l.active.number
+	rolling = true
+	fill(t, l, 2, 2, 1)
+	if l.active.number == before {
+		t.Fatal("the append has not begun a segment")
+	}
+	for i, disk := range disks {
+		if got := content(t, openLog(t, disk)); !strings.HasPrefix(got, want) {
+			t.Errorf("disk %d has %s", i, got)
 		}
 	}
 }

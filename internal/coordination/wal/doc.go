@@ -41,6 +41,9 @@
 // sector of zeros, as after a crash. It was never acknowledged, so Open removes it and logs that.
 // Any other damage at the end is corruption, too, because the frame may have been acknowledged.
 //
+// A segment gets its name when its first frame is durable. So a segment without that frame is
+// corruption: it was emptied or zeroed, and may have had acknowledged entries.
+//
 // If the frame with the missing number is further back in the file, it was written to the wrong
 // place. That is corruption, too. Open syncs the files that it finds before their content counts,
 // because a killed process may have written without a sync.

@@ -230,11 +230,12 @@ func (e *refusedError) Error() string { return e.cause.Error() }
 // looksTorn reports whether a crash explains the end of the last segment, which begins with an
 // invalid frame at file offset base.
 func looksTorn(tail []byte, base int64) bool {
-	if _, n, ok := parseFrameHeader(tail); ok && n > len(tail)-frameHeader {
-		return true // the file ends inside the frame
-	}
-	if len(tail) < frameHeader {
+	_, n, ok := parseFrameHeader(tail)
+	switch {
+	case len(tail) < frameHeader, ok && frameHeader+n > len(tail): // the file ends inside the frame
 		return true
+	case ok && frameHeader+n < len(tail): // the next frame was begun, so this one was durable
+		return false
 	}
 	return hasZeroSector(tail, base)
 }

@@ -322,10 +322,34 @@ func (l *Log) roll(state hardState) error {
 	return l.beginSegment(number, frame)
 }
 
-// beginSegment creates a segment with its first frame. Only when that is durable does the segment join the
-// list: Compact keeps only the last one for certain, and until then the one before has the hard state.
+// beginSegment creates a segment with its first frame. The file gets its name when that frame is durable, so no crash
+// leaves a segment that looks like an emptied one. Only then does the segment join the list: Compact keeps only the
+// last one for certain, and until then the one before has the hard state.
 func (l *Log) beginSegment(number uint32, frame []byte) error {
 	path := l.segmentPath(number)
+	if err := l.writeFirstFrame(number, path+".tmp", frame); err != nil {
+		return err
+	}
+	if err := l.room.await(func() error { return l.fs.Rename(path+".tmp", path) }); err != nil {
+		return err
+	}
+	if err := l.fs.SyncDir(filepath.Dir(path)); err != nil {
+		return err
+	}
+	file, err := l.fs.OpenFile(path) // again, so that errors have its name
+	if err != nil {
+		return err
+	}
+	l.active.path = path
+	l.active.file = file
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.segments = append(l.mu.segments, l.active)
+	return nil
+}
+
+// writeFirstFrame makes a new file the active segment, and closes it.
+func (l *Log) writeFirstFrame(number uint32, path string, frame []byte) error {
 	var file vfs.File
 	err := l.room.await(func() (err error) {
 		file, err = l.fs.Create(path)
@@ -335,20 +359,11 @@ func (l *Log) beginSegment(number uint32, frame []byte) error {
 		return err
 	}
 	l.active = &segment{number: number, path: path, file: file, size: segmentHeader}
-	if err = l.writeAt(appendSegmentHeader(nil), 0); err == nil {
+	err = l.writeAt(appendSegmentHeader(nil), 0)
+	if err == nil {
 		err = l.writeFrame(frame)
 	}
-	if err == nil {
-		err = l.fs.SyncDir(filepath.Dir(path))
-	}
-	if err != nil {
-		_ = file.Close()
-		return err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.mu.segments = append(l.mu.segments, l.active)
-	return nil
+	return errors.Join(err, file.Close())
 }
 
 func (l *Log) segmentPath(number uint32) string {

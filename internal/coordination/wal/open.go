@@ -103,7 +103,7 @@ func (l *Log) syncFound() error {
 	}
 	last, err := l.fs.Open(l.segmentPath(numbers[len(numbers)-1]))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it had no header, and recovery has removed it
+		return nil // recovery has replaced the log by a snapshot
 	}
 	if err != nil {
 		return err
@@ -212,19 +212,12 @@ func (l *Log) recoverSegments() error {
 	if err == nil && len(numbers) == 0 && l.known {
 		err = l.explainMissingLog()
 	}
-	if err != nil {
+	if err != nil || len(numbers) > 0 {
 		return err
-	}
-	if l.active != nil {
-		return l.completeActive()
-	}
-	next := uint32(1)
-	if n := len(numbers); n > 0 {
-		next = numbers[n-1] + 1
 	}
 	frame := beginFrame(nil)
 	frame = appendHardStateRecord(frame, l.hardState.term, l.hardState.vote, l.hardState.commit)
-	return l.beginSegment(next, frame)
+	return l.beginSegment(1, frame)
 }
 
 // explainMissingLog returns an error unless the log was set aside.
@@ -247,18 +240,6 @@ func (l *Log) readSegments(numbers []uint32) error {
 		}
 	}
 	return nil
-}
-
-// completeActive writes the first frame of the active segment, if a crash has removed it.
-func (l *Log) completeActive() error {
-	if l.active.size > segmentHeader {
-		return nil
-	}
-	last := l.lastPosition()
-	frame := beginFrame(nil)
-	frame = appendPositionRecord(frame, recordBase, last.index, last.term)
-	frame = appendHardStateRecord(frame, l.hardState.term, l.hardState.vote, l.hardState.commit)
-	return l.writeFrame(frame)
 }
 
 func (l *Log) listSegments() ([]uint32, error) {
@@ -296,12 +277,8 @@ func (l *Log) recoverSegment(number uint32, first, last bool) error {
 		return fmt.Errorf("wal: reading %s: %w", path, err)
 	}
 	l.buffer = data
-	ok, err := checkSegmentHeader(data)
-	if err != nil {
-		return fmt.Errorf("%w (%s)", err, path)
-	}
-	if !ok {
-		return l.removeIncompleteSegment(s, data, last)
+	if err := checkBeginning(path, data); err != nil {
+		return err
 	}
 	valid, err := l.replaySegment(s, data, first)
 	if err != nil {
@@ -315,33 +292,30 @@ func (l *Log) recoverSegment(number uint32, first, last bool) error {
 	return nil
 }
 
-// removeIncompleteSegment removes a last segment that a crash left without a header. It had no
-// frame that counts, because the header is synced together with the first frame.
-func (l *Log) removeIncompleteSegment(s *segment, data []byte, last bool) error {
-	torn := len(data) < segmentHeader+frameHeader || hasZeroSector(data, 0)
-	if _, later := laterFrame(data, 0); !last || later || !torn {
-		return &CorruptionError{File: s.path, Cause: "the segment's header is damaged"}
+// checkBeginning requires the header and the first frame, which a segment has before it gets its name.
+func checkBeginning(path string, data []byte) error {
+	ok, err := checkSegmentHeader(data)
+	if err != nil {
+		return fmt.Errorf("%w (%s)", err, path)
 	}
-	l.logger.Warn("removed an unfinished segment of the raft log", "file", s.path, "bytes", len(data))
-	l.mu.segments = l.mu.segments[:len(l.mu.segments)-1]
-	if err := s.file.Close(); err != nil {
-		return err
-	}
-	if !l.copied {
-		if err := l.fs.Remove(s.path); err != nil {
-			return err
+	damage := &CorruptionError{File: path, Cause: "the segment's header is damaged"}
+	if ok {
+		sequence, _, _ := parseFrameHeader(data[segmentHeader:])
+		_, cause := parseFrame(data[segmentHeader:], sequence, func(int, record) error { return nil })
+		if cause == nil {
+			return nil
 		}
-		// Sync the removal: the segment before it becomes the active one, and only the last segment
-		// may end with a torn frame.
-		if err := l.fs.SyncDir(filepath.Dir(s.path)); err != nil {
-			return err
-		}
+		damage.Offset = segmentHeader
+		damage.Cause = "the first frame is damaged: " + cause.Error()
 	}
-	if n := len(l.mu.segments); n > 0 {
-		l.active = l.mu.segments[n-1]
+	if len(data) <= beginningBytesMax {
+		damage.Cause = "the file has lost its content (if version 0.1.0 or older crashed while it created the file, delete it)"
 	}
-	return nil
+	return damage
 }
+
+// beginningBytesMax is the size of a segment that has only its first frame.
+const beginningBytesMax = segmentHeader + frameHeader + 2*(recordHeader+1) + positionPayload + hardStatePayload
 
 // replaySegment replays the frames, and returns where the valid ones end.
 func (l *Log) replaySegment(s *segment, data []byte, first bool) (valid int, err error) {

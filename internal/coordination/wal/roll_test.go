@@ -13,7 +13,7 @@ import (
 // A snapshot covers all entries, and the log is compacted during each step with which the writer begins
 // the next segment. Then the process ends, or the power fails.
 func TestCompactionWhileSegmentBegins(t *testing.T) {
-	for step, op := range []vfs.Operation{vfs.OpWrite, vfs.OpWrite, vfs.OpSync, vfs.OpSyncDir} {
+	for step, op := range []vfs.Operation{vfs.OpWrite, vfs.OpWrite, vfs.OpSync, vfs.OpRename, vfs.OpSyncDir, vfs.OpOpen} {
 		t.Run(fmt.Sprint(step, op), func(t *testing.T) {
 			mem := vfs.NewMem()
 			var l *Log
