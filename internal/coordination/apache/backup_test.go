@@ -64,3 +64,21 @@ func TestLogWithoutSnapshot(t *testing.T) {
 		t.Errorf("got\n%s", describe(m))
 	}
 }
+
+func TestABackupAsTheFirstSnapshotNeedsARestore(t *testing.T) {
+	m, err := Load(vfs.OS(), testdata, testdata, false)
+	must.NoError(t, err)
+	frozen := m.Freeze()
+	defer frozen.Close()
+	var file bytes.Buffer
+	must.NoError(t, WriteSnapshot(&file, frozen, nil))
+	disk := vfs.NewMem()
+	must.NoError(t, disk.MkdirAll("/data/version-2"))
+	must.NoError(t, vfs.WriteFile(disk, "/data/version-2/snapshot.0", file.Bytes(), false))
+	for _, logs := range []string{"without a log", "with an empty log"} {
+		if _, err := Load(disk, "/data", "/data", false); err == nil || !strings.Contains(err.Error(), "understudy coordinator restore") {
+			t.Errorf("%s: %v", logs, err)
+		}
+		must.NoError(t, vfs.WriteFile(disk, "/data/version-2/log.1", nil, false))
+	}
+}

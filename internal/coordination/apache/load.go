@@ -112,9 +112,18 @@ func Load(fsys vfs.FS, dataDir, dataLogDir string, trustEmpty bool) (*znode.Mach
 		}
 	}
 	if err := state.checkLog(snapshot, logs); err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dataLogDir, versionDir), err)
+		return nil, adviseRestore(snapshot, fmt.Errorf("%s: %w", filepath.Join(dataLogDir, versionDir), err))
 	}
-	return state.machine()
+	machine, err := state.machine()
+	return machine, adviseRestore(snapshot, err)
+}
+
+// adviseRestore is for a backup that is stored as snapshot.0, with which Apache's server starts.
+func adviseRestore(snapshot jute.Zxid, err error) error {
+	if snapshot != 0 || !errors.Is(err, errLogMissing) {
+		return err
+	}
+	return fmt.Errorf("%w. If snapshot.0 is a backup, move it out of %s instead, and give it to understudy coordinator restore", err, versionDir)
 }
 
 // file is a snapshot or a part of the log.
