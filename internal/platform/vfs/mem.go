@@ -26,6 +26,7 @@ type Mem struct {
 	root  *memDir
 	locks map[string]bool
 
+	hasLinks   bool                // otherwise no path needs to be resolved
 	capacities map[string]capacity // by directory; see SetCapacity
 
 	// Now gives files their times; nil: time.Now. Set it before any use. Copies do not inherit it.
@@ -44,7 +45,7 @@ func NewMem() *Mem {
 	return &Mem{root: newMemDir(), locks: make(map[string]bool)}
 }
 
-// memNode is a *memDir or a *memInode.
+// memNode is a *memDir, a *memInode or a memLink.
 type memNode any
 
 type memDir struct {
@@ -70,7 +71,7 @@ func (m *Mem) Crash(chance *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	clones := make(map[memNode]memNode)
-	return &Mem{root: crashDir(m.root, chance, clones), locks: make(map[string]bool), capacities: maps.Clone(m.capacities)}
+	return &Mem{root: crashDir(m.root, chance, clones), locks: make(map[string]bool), hasLinks: m.hasLinks, capacities: maps.Clone(m.capacities)}
 }
 
 // Clone returns a copy of everything that was written, synced or not.
@@ -78,7 +79,7 @@ func (m *Mem) Clone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	clones := make(map[memNode]memNode)
-	return &Mem{root: cloneNode(m.root, clones).(*memDir), locks: make(map[string]bool), capacities: maps.Clone(m.capacities)}
+	return &Mem{root: cloneNode(m.root, clones).(*memDir), locks: make(map[string]bool), hasLinks: m.hasLinks, capacities: maps.Clone(m.capacities)}
 }
 
 func crashDir(dir *memDir, chance *rand.Rand, clones map[memNode]memNode) *memDir {
@@ -93,6 +94,8 @@ func crashDir(dir *memDir, chance *rand.Rand, clones map[memNode]memNode) *memDi
 				clones[node] = &memInode{data: data, synced: slices.Clone(data), clean: int64(len(data)), modified: node.modified}
 			}
 			clone.entries[name] = clones[node]
+		case memLink:
+			clone.entries[name] = node
 		}
 	}
 	clone.synced = maps.Clone(clone.entries)
@@ -135,6 +138,8 @@ func cloneNode(node memNode, clones map[memNode]memNode) memNode {
 		clone.data, clone.synced = slices.Clone(node.data), slices.Clone(node.synced)
 		clones[node] = &clone
 		return &clone
+	case memLink:
+		return node
 	}
 	panic(fmt.Sprintf("vfs: node is a %T", node))
 }
@@ -148,8 +153,12 @@ func splitPath(path string) []string {
 }
 
 func (m *Mem) lookup(op, path string) (memNode, error) {
+	resolved, err := m.resolve(op, path)
+	if err != nil {
+		return nil, err
+	}
 	var node memNode = m.root
-	for _, name := range splitPath(path) {
+	for _, name := range splitPath(resolved) {
 		dir, ok := node.(*memDir)
 		if !ok || dir.entries[name] == nil {
 			return nil, &fs.PathError{Op: op, Path: path, Err: fs.ErrNotExist}
@@ -185,6 +194,10 @@ var (
 func (m *Mem) open(op, path string, create, truncate bool) (File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	path, err := m.resolve(op, path)
+	if err != nil {
+		return nil, err
+	}
 	dir, name, err := m.parent(op, path)
 	if err != nil {
 		return nil, err
@@ -295,6 +308,10 @@ func (m *Mem) Link(from, to string) error {
 func (m *Mem) MkdirAll(path string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	path, err := m.resolve("mkdir", path)
+	if err != nil {
+		return err
+	}
 	dir := m.root
 	for _, name := range splitPath(path) {
 		if dir.entries[name] == nil {
@@ -323,7 +340,7 @@ func (m *Mem) List(path string) ([]fs.DirEntry, error) {
 	}
 	entries := make([]fs.DirEntry, 0, len(dir.entries))
 	for _, name := range slices.Sorted(maps.Keys(dir.entries)) {
-		entries = append(entries, fs.FileInfoToDirEntry(describe(name, dir.entries[name])))
+		entries = append(entries, m.entry(path, name, dir.entries[name]))
 	}
 	return entries, nil
 }

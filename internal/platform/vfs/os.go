@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 )
 
 // OS returns the file system of the operating system.
@@ -49,7 +50,17 @@ func (osFS) Stat(path string) (fs.FileInfo, error) { return os.Stat(path) }
 func (osFS) Lock(path string) (io.Closer, error)   { return lockFile(path) }
 
 func (osFS) List(path string) ([]fs.DirEntry, error) {
-	return withDescriptor(func() ([]fs.DirEntry, error) { return os.ReadDir(path) })
+	entries, err := withDescriptor(func() ([]fs.DirEntry, error) { return os.ReadDir(path) })
+	for i, entry := range entries {
+		if !IsLink(entry) {
+			continue
+		}
+		link := filepath.Join(path, entry.Name())
+		leadsTo, _ := os.Readlink(link) // only for a message
+		target, statErr := os.Stat(link)
+		entries[i] = describeLink(entry.Name(), link, leadsTo, target, statErr)
+	}
+	return entries, err
 }
 
 func (osFS) RemoveAll(path string) error {

@@ -32,7 +32,7 @@ type FS interface {
 	// Link gives a file a second name, which must be new. Some file systems cannot do that.
 	Link(from, to string) error
 	MkdirAll(path string) error
-	// List returns the entries of a directory sorted by name.
+	// List returns the entries of a directory sorted by name. It follows symbolic links: see links.go.
 	List(path string) ([]fs.DirEntry, error)
 	Stat(path string) (fs.FileInfo, error)
 	// SyncDir makes creations, removals and renames in a directory durable.
