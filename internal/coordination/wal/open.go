@@ -45,6 +45,9 @@ func Open(o Options) (*Log, error) {
 }
 
 func (l *Log) open(o Options) (err error) {
+	if err := checkLinks(l.fs, l.dir); err != nil {
+		return err
+	}
 	if err := l.makeDirectory(); err != nil {
 		return fmt.Errorf("wal: making the data directory: %w", err)
 	}
