@@ -162,29 +162,34 @@ func TestRetentionPassesOverAnEmptiedSegment(t *testing.T) {
 	}
 }
 
-func TestRetentionDoesNotReadAMovedReplica(t *testing.T) {
-	for restarts, allowed := range []int{0, 4} { // after a restart, the last batch is read, and the time index is checked
-		reads, now := 0, newClock(someTime)
-		disk := vfs.WithFaults(vfs.NewMem(), func(op vfs.Operation, path string) error {
-			if op == vfs.OpRead && strings.HasSuffix(path, logSuffix) {
-				reads++
-			}
-			return nil
-		})
+func TestRetentionReadsLittle(t *testing.T) {
+	const batches = 100
+	for name, test := range map[string]struct {
+		writtenMs       int64
+		restarts, pages int
+	}{
+		"a moved replica":                 {someTime, 0, 0},
+		"an old log after a restart":      {batches, 1, 6},
+		"a moved replica after a restart": {someTime, 1, batches + 10}, // only its headers show that its index is right
+	} {
+		mem, now := vfs.NewMem(), newClock(someTime)
+		mem.Now = newClock(test.writtenMs).now
+		disk := &meteredFS{FS: mem}
 		m := steppedCleaner(t, disk, now)
 		l := openLog(t, m, DefaultLogConfig())
-		for range 100 {
-			copyIn(t, l, batchOf(t, record.DefaultOptions(), 5, strings.Repeat("v", 5000)))
+		for i := range int64(batches) {
+			copyIn(t, l, batchOf(t, record.DefaultOptions(), i, strings.Repeat("v", 10*pageBytes)))
 		}
-		for range restarts {
+		for range test.restarts {
 			must.NoError(t, m.Close(true))
 			m = steppedCleaner(t, disk, now)
 			l = openLog(t, m, DefaultLogConfig())
 		}
-		reads = 0
+		disk.bytes.Store(0)
 		m.RunRetention()
-		if l.StartOffset() != 100 || reads > allowed {
-			t.Errorf("%d restarts: it starts at %d after %d reads", restarts, l.StartOffset(), reads)
+		lastBatch := test.restarts * 10 * pageBytes // see hasUnderstated
+		if read := int(disk.bytes.Load()); l.StartOffset() != batches || read > test.pages*pageBytes+lastBatch {
+			t.Errorf("%s: it starts at %d after a read of %d bytes", name, l.StartOffset(), read)
 		}
 	}
 }

@@ -292,11 +292,18 @@ type cleaning struct {
 }
 
 func planCleaning(l *Log, nowMs int64) (*cleaning, error) {
+	policy := policyForRoom(l)
+	cleaned, _ := l.location.dir().CleanedOffsets.Get(l.location.tp)
+	if policy.MinLagMs > 0 {
+		err := l.examiner.retryAfterScan(func() error { return l.published.view().confirmOlder(cleaned, nowMs-policy.MinLagMs) })
+		if err != nil {
+			return nil, err
+		}
+	}
 	segments, err := cleanableSegments(l)
 	if err != nil {
 		return nil, err
 	}
-	policy := policyForRoom(l)
 	described := make([]compaction.Segment, len(segments))
 	for i, s := range segments {
 		described[i] = compaction.Segment{Base: s.Base, Next: s.Next, Bytes: s.Size, LargestTimestampMs: s.LargestTimestampMs, FirstTimestampMs: record.NoTimestamp}
@@ -306,8 +313,18 @@ func planCleaning(l *Log, nowMs int64) (*cleaning, error) {
 			}
 		}
 	}
-	cleaned, _ := l.location.dir().CleanedOffsets.Get(l.location.tp)
 	return &cleaning{log: l, segments: segments, described: described, work: compaction.Plan(policy, described, cleaned, nowMs)}, nil
+}
+
+// confirmOlder confirms the age of the closed segments from an offset on, up to the first one that is not older than a time.
+func (v view) confirmOlder(from cluster.Offset, timeMs int64) error {
+	for i := v.floor(from); i < len(v.segments)-1; i++ {
+		largest, err := v.segments[i].confirmedLargest(timeMs+1, v.limit(i)) // compaction.Plan includes that time
+		if err != nil || (largest > timeMs && v.endOf(i) > from) {
+			return err
+		}
+	}
+	return nil
 }
 
 // firstTimestamp takes the writer's lock.

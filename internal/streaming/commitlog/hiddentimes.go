@@ -117,6 +117,7 @@ func (s *segment) largestOfRecords(limit int64, truncations uint64) (int64, erro
 	var data []byte
 	err := walk(s, read.bytes, limit, func(header record.Batch, position, size int64, file io.ReaderAt) error {
 		if header.TimestampType() == record.LogAppendTime {
+			read.largest = max(read.largest, header.MaxTimestamp())
 			return nil
 		}
 		if int64(cap(data)) < size {

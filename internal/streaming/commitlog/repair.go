@@ -72,12 +72,30 @@ func (r Repairer) Repair(damage Damage, data []byte) error {
 	s.integrity.repaired(damage, position, record.Batch(data).BaseOffset())
 	l.published.hints.clear()
 	l.checker.learnEpochs(data) // the epoch cache was made from the other batches, and lacks these
+	if err := l.checker.indexRepaired(s, data); err != nil {
+		return l.location.fail(err)
+	}
 	if err := l.writer.reloadProducers(l.published.end); err != nil {
 		return l.location.fail(err)
 	}
 	l.location.dir().Logger.Warn("repaired damaged batches from another replica", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition,
 		"path", damage.Path, "position", damage.From, "bytes", damage.To-damage.From, "offset", damage.First, "next", damage.Next)
 	l.location.metrics.repaired.Add(damagedRecords, 1)
+	return nil
+}
+
+// indexRepaired rebuilds a segment's indexes if a repaired batch is its youngest. They were made from the other batches, so
+// retention would delete that one too early. The caller holds the writer's lock.
+func (c *checker) indexRepaired(s *segment, repaired []byte) error {
+	largest, err := s.largestTimestamp()
+	if err != nil {
+		return err
+	}
+	for batch := range record.All(repaired) {
+		if batch.MaxTimestamp() > largest {
+			return c.rescan(s)
+		}
+	}
 	return nil
 }
 

@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"errors"
+	"math"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
@@ -101,10 +102,7 @@ func RetainedFrom(l *Log) (cluster.Offset, error) {
 	config := l.Config()
 	config.Delete = config.Delete && !Mirrors(l)
 	config.Tiered = false // a timestamp in the future keeps the only copy
-	l.writer.Lock()
-	now, truncations := l.published.view(), l.writer.truncations
-	l.writer.Unlock()
-	count, err := now.countOldBelow(l.HighWatermark(), &config, l.location.expiryMs(), truncations)
+	now, count, err := l.countOldNow(&config, l.location.expiryMs(), l.HighWatermark())
 	if count == 0 {
 		return now.logStart, err
 	}
@@ -116,12 +114,21 @@ func (l *Log) pastRetention(nowMs int64) bool {
 	if !l.location.configured.Load() {
 		return false
 	}
-	l.writer.Lock()
-	truncations := l.writer.truncations
-	l.writer.Unlock()
-	now := l.published.view()
-	count, err := now.countOldBelow(now.end, l.location.config.Load(), nowMs, truncations)
+	now, count, err := l.countOldNow(l.location.config.Load(), nowMs, math.MaxInt64)
 	return err == nil && count > 0 && now.endOf(count-1) == now.end
+}
+
+// countOldNow is countOldBelow for the present segments, which it returns. The caller holds none of the log's locks.
+func (l *Log) countOldNow(config *LogConfig, nowMs int64, below cluster.Offset) (now view, count int, err error) {
+	err = l.examiner.retryAfterScan(func() (err error) {
+		l.writer.Lock()
+		truncations := l.writer.truncations
+		now = l.published.view()
+		l.writer.Unlock()
+		count, err = now.countOldBelow(below, config, nowMs, truncations)
+		return err
+	})
+	return now, count, err
 }
 
 func (v view) countOldBelow(highWatermark cluster.Offset, config *LogConfig, nowMs int64, truncations uint64) (int, error) {
@@ -172,7 +179,7 @@ func (s *segment) expired(config *LogConfig, nowMs, size int64, truncations uint
 // olderThan reports whether the segment's largest timestamp is before a time, or without timestamps,
 // the last write of its file. It reads records only if the headers of batches are known to be wrong.
 func (s *segment) olderThan(timeMs, size int64, truncations uint64) (bool, error) {
-	stated, err := s.largestTimestamp()
+	stated, err := s.confirmedLargest(timeMs, size)
 	if err != nil || stated >= max(timeMs, 0) {
 		return false, err
 	}

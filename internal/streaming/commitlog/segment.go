@@ -34,12 +34,13 @@ type segment struct {
 	aborted   atomic.Pointer[[]abortedEntry]
 	integrity integrity
 	// timesChecked reports that this process made the time index.
-	timesChecked atomic.Bool
-	endChecked   atomic.Bool                 // see checkEnd
-	fullSize     atomic.Int64                // that of the segmentList, if the file has lost its end; otherwise 0
-	inherited    bool                        // it had batches at the start
-	understated  atomic.Bool                 // this process has stored a batch that understates
-	recordTimes  atomic.Pointer[recordTimes] // see largestOfRecords
+	timesChecked     atomic.Bool
+	largestConfirmed atomic.Bool                 // see confirmedLargest
+	endChecked       atomic.Bool                 // see checkEnd
+	fullSize         atomic.Int64                // that of the segmentList, if the file has lost its end; otherwise 0
+	inherited        bool                        // it had batches at the start
+	understated      atomic.Bool                 // this process has stored a batch that understates
+	recordTimes      atomic.Pointer[recordTimes] // see largestOfRecords
 
 	// For the writer, under the log's writer lock.
 	sinceEntry     int64 // bytes appended since the last offset index entry
@@ -290,19 +291,14 @@ func (s *segment) lookupTime(timestamp int64) (timeEntry, error) {
 
 // largestTimestamp returns the largest of the segment's timestamps, or NoTimestamp.
 func (s *segment) largestTimestamp() (int64, error) {
+	limit := s.length() // first: an append makes the timestamp known before it adds a younger batch
 	s.index.RLock()
 	known, timestamp := s.index.maxKnown, s.index.maxTimestamp
 	s.index.RUnlock()
 	if known {
 		return timestamp, nil
 	}
-	s.index.RLock()
-	last, ok, err := s.lastTimeLocked()
-	s.index.RUnlock()
-	if err == nil && ok {
-		err = s.checkTime(last)
-	}
-	if err != nil {
+	if err := s.checkLastTime(limit); err != nil {
 		return record.NoTimestamp, err
 	}
 	s.index.Lock()
@@ -311,26 +307,6 @@ func (s *segment) largestTimestamp() (int64, error) {
 		return record.NoTimestamp, err
 	}
 	return s.index.maxTimestamp, nil
-}
-
-// checkTime compares a time index entry with its batch. An entry with a flipped bit would hide
-// records from searches, or segments from retention.
-func (s *segment) checkTime(entry timeEntry) error {
-	if s.timesChecked.Load() {
-		return nil
-	}
-	position, err := s.lookupOffset(entry.offset)
-	if err != nil {
-		return err
-	}
-	limit := s.size.Load()
-	return scan(s, limit, func(scanner *headerScanner) error {
-		batch, ok, err := scanner.find(min(position.position, limit), func(header record.Batch) bool { return header.LastOffset() >= entry.offset })
-		if err == nil && (!ok || batch.base > entry.offset || batch.maxTimestamp != entry.timestamp) {
-			err = suspect(s, "its time index speaks of timestamp %d at offset %d", entry.timestamp, entry.offset)
-		}
-		return err
-	})
 }
 
 // loadMaxLocked reads the largest timestamp from the last entry of the time index. Kafka does the
