@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 
+	"understudy/internal/streaming/messageset"
 	"understudy/internal/streaming/record"
 )
 
@@ -19,6 +20,9 @@ type batchReader struct {
 	buffer []byte
 	start  int64 // position of the buffer's content
 	filled int
+
+	wasted    int64 // the cost of the checks that have failed: see batchsearch.go
+	unchecked bool  // it has passed over bytes that may be intact batches
 }
 
 // newBatchReader returns a reader of the segment's first bytes, and the function that ends its use.
@@ -60,8 +64,8 @@ func (r *batchReader) window(position int64, n int) ([]byte, error) {
 // crcFrom is where the bytes that a batch's checksum covers begin: with its attributes.
 const crcFrom = 21
 
-// check returns the header of a batch whose checksum and structure are right.
-func (r *batchReader) check(position int64) (header record.Batch, size int64, err error) {
+// frame returns the header and the size of a batch that ends within the limit, without any other check.
+func (r *batchReader) frame(position int64) (header record.Batch, size int64, err error) {
 	if position+record.HeaderSize > r.limit {
 		return nil, 0, r.corrupt(position, errTorn)
 	}
@@ -76,28 +80,46 @@ func (r *batchReader) check(position int64) (header record.Batch, size int64, er
 	if int64(total) > r.limit-position {
 		return nil, 0, r.corrupt(position, errTorn)
 	}
-	header = record.Batch(data)
-	if magic := header.Magic(); magic != record.CurrentMagic {
-		return nil, 0, r.corrupt(position, r.unknownMagic(position, total, magic))
-	}
-	if total < record.HeaderSize {
-		return nil, 0, r.corrupt(position, fmt.Errorf("batch length %d", total))
-	}
-	if err := header.CheckHeader(); err != nil {
-		return nil, 0, r.corrupt(position, err)
-	}
-	stated := header.CRC()
-	computed, err := r.checksum(crc32.MakeTable(crc32.Castagnoli), position+crcFrom, int64(total)-crcFrom)
+	return record.Batch(data), int64(total), nil
+}
+
+// check returns the header of a batch whose checksum and structure are right.
+func (r *batchReader) check(position int64) (header record.Batch, size int64, err error) {
+	header, size, err = r.frame(position)
 	if err != nil {
 		return nil, 0, err
 	}
-	if computed != stated {
-		return nil, 0, r.corrupt(position, fmt.Errorf("computed checksum %#x, but the header has %#x", computed, stated))
+	if !r.mayCheck(position, size) {
+		return nil, 0, r.corrupt(position, errUnchecked)
 	}
-	if data, err = r.window(position, record.HeaderSize); err != nil {
+	if err := r.verify(header, position, size); err != nil {
+		r.wasted += max(size, checkBytesMin)
 		return nil, 0, err
 	}
-	return record.Batch(data), int64(total), nil
+	header, err = r.window(position, record.HeaderSize)
+	return header, size, err
+}
+
+// verify is check for a batch whose frame is right. It overwrites the header.
+func (r *batchReader) verify(header record.Batch, position, size int64) error {
+	if magic := header.Magic(); magic != record.CurrentMagic {
+		if r.isOldMessage(position, size) { // a client's data, which must not be cut off
+			return r.corrupt(position, errLegacyFormat)
+		}
+		return r.corrupt(position, fmt.Errorf("magic %d is unknown", magic))
+	}
+	if size < record.HeaderSize {
+		return r.corrupt(position, fmt.Errorf("batch length %d", size))
+	}
+	if err := header.CheckHeader(); err != nil {
+		return r.corrupt(position, err)
+	}
+	stated := header.CRC()
+	computed, err := r.checksum(castagnoli, position+crcFrom, size-crcFrom)
+	if err == nil && computed != stated {
+		return r.corrupt(position, fmt.Errorf("computed checksum %#x, but the header has %#x", computed, stated))
+	}
+	return err
 }
 
 // isCutWithin reports whether a batch that reaches beyond end has lost its rest. Otherwise its header is wrong: no
@@ -116,7 +138,7 @@ func (r *batchReader) isCutWithin(position, end int64) (bool, error) {
 		return false, nil
 	}
 	stated := header.CRC()
-	computed, err := r.checksum(crc32.MakeTable(crc32.Castagnoli), position+crcFrom, end-position-crcFrom)
+	computed, err := r.checksum(castagnoli, position+crcFrom, end-position-crcFrom)
 	return computed != stated, err
 }
 
@@ -152,20 +174,14 @@ func (r *batchReader) checksum(table *crc32.Table, position, length int64) (uint
 	return sum, nil
 }
 
-// unknownMagic distinguishes an old message, whose own checksum is right, from garbage. An old
-// message is a client's data and must not be cut off.
-func (r *batchReader) unknownMagic(position int64, total int, magic int8) error {
-	const legacyCRCAt, legacyMagicAt = 12, 16
-	if magic == 0 || magic == 1 {
-		head, err := r.window(position, record.HeaderSize)
-		if err != nil {
-			return err
-		}
-		stated := binary.BigEndian.Uint32(head[legacyCRCAt:])
-		computed, err := r.checksum(crc32.IEEETable, position+legacyMagicAt, int64(total)-legacyMagicAt)
-		if err == nil && computed == stated {
-			return errLegacyFormat
-		}
+// isOldMessage distinguishes a message of format 0 or 1, whose own checksum is right, from garbage.
+func (r *batchReader) isOldMessage(position, size int64) bool {
+	const crcAt = 12
+	head, err := r.window(position, magicAt+1)
+	if err != nil || !messageset.Holds(head) {
+		return false
 	}
-	return fmt.Errorf("magic %d is unknown", magic)
+	stated := binary.BigEndian.Uint32(head[crcAt:])
+	computed, err := r.checksum(crc32.IEEETable, position+magicAt, size-magicAt)
+	return err == nil && computed == stated
 }

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -51,6 +52,9 @@ func (e *examiner) examine(s *segment) error {
 			return errSegmentDeleted
 		}
 		found, err := e.checker.scanSegment(s, now.limit(at), now.endOf(at))
+		if errors.Is(err, ErrCorrupt) && e.truncatedSince(truncations) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -63,6 +67,12 @@ func (e *examiner) examine(s *segment) error {
 		}
 	}
 	return e.location.storageError(fmt.Errorf("%s changes too fast to be examined", s.log.path()))
+}
+
+func (e *examiner) truncatedSince(truncations uint64) bool {
+	e.writer.Lock()
+	defer e.writer.Unlock()
+	return truncations != e.writer.truncations
 }
 
 // apply adopts the result of a scan, unless the log was truncated in the meantime.

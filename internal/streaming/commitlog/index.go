@@ -156,10 +156,11 @@ func (e *entryFile) searchFile(files *fileCache, buffer *searchBuffer, entries i
 	return from + n, block[(n-1)*e.width : n*e.width], nil
 }
 
-// appendEntry adds an entry, and writes the tail to the file when it has grown enough and there is room.
+// appendEntry adds an entry, and writes the tail to the file when it has grown enough and there is room. Without
+// files, all entries stay in the tail.
 func (e *entryFile) appendEntry(files *fileCache, entry []byte) error {
 	e.tail = append(e.tail, entry...)
-	if len(e.tail) >= indexTailBytes {
+	if len(e.tail) >= indexTailBytes && files != nil {
 		return unlessFull(e.flush(files))
 	}
 	return nil
@@ -184,6 +185,9 @@ func (e *entryFile) flush(files *fileCache) error {
 	e.onDisk += len(e.tail) / e.width
 	copy(e.newest[:], e.tail[len(e.tail)-e.width:])
 	e.newestEnd, e.tail = e.onDisk, e.tail[:0]
+	if cap(e.tail) > 2*indexTailBytes { // it had a whole index
+		e.tail = nil
+	}
 	return nil
 }
 

@@ -3,8 +3,6 @@ package commitlog
 import (
 	"bytes"
 	"errors"
-	"fmt"
-	"io"
 	"math"
 	"slices"
 
@@ -31,7 +29,7 @@ func (v *survey) scan(i int, depth layout.Depth, flushed cluster.Offset) (layout
 			return layout.Scan{}, err
 		}
 		if prefix.size > 0 {
-			found, err := v.readJoined(i, reader, prefix.size)
+			found, err := v.readBatches(i, reader, prefix.size)
 			if err != nil {
 				return layout.Scan{}, err
 			}
@@ -44,24 +42,20 @@ func (v *survey) scan(i int, depth layout.Depth, flushed cluster.Offset) (layout
 			}
 		}
 	}
-	found, err := v.readJoined(i, reader, 0)
+	found, err := v.readBatches(i, reader, 0)
 	if err != nil {
 		return layout.Scan{}, err
 	}
 	return v.summarize(i, reader, found, 0)
 }
 
-// readJoined reads the i-th segment from a position on, with little memory unless its batches are out of order.
-func (v *survey) readJoined(i int, reader *batchReader, from int64) (*segmentScan, error) {
-	base, nextBase := v.segments[i].base, cluster.Offset(math.MaxInt64)
-	if i+1 < len(v.segments) {
-		nextBase = v.segments[i+1].base
+// readBatches reads the i-th segment from a position on.
+func (v *survey) readBatches(i int, reader *batchReader, from int64) (*segmentScan, error) {
+	var borders []cluster.Offset
+	for _, later := range v.segments[i+1:] {
+		borders = append(borders, later.base)
 	}
-	found, err := readBatches(reader, from, base, math.MaxInt64, nextBase)
-	if err != nil || len(found.batches) == 0 || (found.batches[0].base >= base && found.isInOrder()) {
-		return found, err
-	}
-	return readBatches(reader, from, base, math.MaxInt64, joinNone) // misplaced batches are excluded one by one
+	return readBatches(reader, from, v.segments[i].base, math.MaxInt64, borders...)
 }
 
 // scanHeaders reads the headers after the last index entry. It also prepares the offset index for appends.
@@ -101,7 +95,8 @@ type trustedPrefix struct {
 // index may hold anything.
 func findTrustedPrefix(s *segment, reader *batchReader, flushed cluster.Offset) (trustedPrefix, error) {
 	const indexBytesMax = 64 << 20
-	if flushed <= s.base || s.index.offsets.onDisk == 0 || int64(s.index.offsets.onDisk)*offsetEntrySize > indexBytesMax {
+	oversized := max(s.index.offsets.onDisk*offsetEntrySize, s.index.times.onDisk*timeEntrySize) > indexBytesMax
+	if flushed <= s.base || s.index.offsets.onDisk == 0 || oversized {
 		return trustedPrefix{}, nil
 	}
 	count, last, err := s.index.offsets.validPrefix(s.files, func(data []byte) int {
@@ -143,6 +138,9 @@ func (v *survey) summarize(i int, reader *batchReader, found *segmentScan, from 
 	if n := len(found.batches); n > 0 {
 		result.IntactTo = found.batches[n-1].position + found.batches[n-1].size
 	}
+	if reader.unchecked {
+		result.IntactTo = reader.limit
+	}
 	previous := layout.Run{To: from, Next: s.base} // the batch before the next one
 	if from == 0 {
 		result.Depth = layout.Whole
@@ -158,6 +156,7 @@ func (v *survey) summarize(i int, reader *batchReader, found *segmentScan, from 
 		run := layout.Run{From: b.position, To: b.position + b.size, First: b.base, Next: b.last + 1, Epoch: b.epoch}
 		isLast := n == len(found.batches)-1
 		continues := n > 0 && run.Epoch == previous.Epoch
+		result.Sparse = result.Sparse || b.sparse
 		var err error
 		switch {
 		case run.From > previous.To:
@@ -209,11 +208,10 @@ func (v *survey) checkpointHasDecrease(batches []scannedBatch) bool {
 // hasZeroSector looks for a sector of zeros between two positions.
 func hasZeroSector(reader *batchReader, from, to int64) (bool, error) {
 	const sector, leastZeros = 512, 8
-	var buffer [sector]byte
 	for at := from / sector * sector; at < to; at += sector {
-		part := buffer[:min(at+sector, to)-max(at, from)]
-		if _, err := io.ReadFull(io.NewSectionReader(reader.file, max(at, from), sector), part); err != nil {
-			return false, fmt.Errorf("read %s: %w", reader.path(), err)
+		part, err := reader.window(max(at, from), int(min(at+sector, to)-max(at, from)))
+		if err != nil {
+			return false, err
 		}
 		if len(part) >= leastZeros && len(bytes.TrimLeft(part, "\x00")) == 0 {
 			return true, nil

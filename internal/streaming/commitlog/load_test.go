@@ -173,30 +173,3 @@ func TestNoLogRunsWithTheMarkOfACleanStop(t *testing.T) {
 		must.NoError(t, m.Close(false))
 	}
 }
-
-// Apache's broker fsyncs no active segment, so a start after its kill reads up to a gigabyte of small batches.
-func TestASurveyKeepsFewEntriesOfALongSegment(t *testing.T) {
-	l := openLog(t, steppedCleaner(t, vfs.NewMem(), newClock(1)), DefaultLogConfig())
-	for offset := range cluster.Offset(1000) {
-		copyBatches(t, l, cluster.LeaderEpoch(1+offset/600), offset)
-	}
-	s := l.published.active()
-	reader, release, err := s.newBatchReader(s.length() - 1) // the last batch is torn
-	must.NoError(t, err)
-	defer release()
-	v := survey{segments: []*segment{s}}
-	found, err := v.readJoined(0, reader, 0)
-	must.NoError(t, err)
-	if len(found.batches) > 20 {
-		t.Errorf("it keeps %d entries", len(found.batches))
-	}
-	got, err := v.summarize(0, reader, found, 0)
-	must.NoError(t, err)
-	single, err := readBatches(reader, 0, 0, 1000, joinNone)
-	must.NoError(t, err)
-	want, err := v.summarize(0, reader, single, 0)
-	must.NoError(t, err)
-	if !slices.Equal(got.Runs, want.Runs) || len(got.Runs) != 2 || got.Runs[0].Next != 600 || got.Runs[1].Next != 999 {
-		t.Errorf("the runs are %+v, and those of single batches %+v", got.Runs, want.Runs)
-	}
-}

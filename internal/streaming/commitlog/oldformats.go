@@ -80,7 +80,7 @@ func (l *loader) convertOldFormats(segments []*segment, start cluster.Offset) er
 	return nil
 }
 
-// holdsMessages reports whether a segment seems to have old messages: at its beginning, or anywhere.
+// holdsMessages reports whether a segment has intact old messages: at its beginning, or anywhere.
 // It learns the epochs of the batches before them.
 func (l *loader) holdsMessages(s *segment, anywhere bool) (bool, error) {
 	if s.size.Load() == 0 {
@@ -91,25 +91,26 @@ func (l *loader) holdsMessages(s *segment, anywhere bool) (bool, error) {
 		return false, err
 	}
 	defer func() { _ = file.Close() }()
-	header := make(record.Batch, record.HeaderSize)
-	for position := int64(0); ; {
-		n, err := file.ReadAt(header, position)
-		if messageset.Holds(header[:n]) {
-			return true, nil
-		}
-		if errors.Is(err, io.EOF) || err == nil && !anywhere {
-			return false, nil
-		}
+	reader := &batchReader{file: file, path: s.log.path, limit: s.length(), buffer: make([]byte, scanChunk)}
+	for position := int64(0); position+magicAt < reader.limit; {
+		head, err := reader.window(position, magicAt+1)
 		if err != nil {
 			return false, err
 		}
-		size, err := record.PeekSize(header)
-		if err != nil {
-			return false, nil // damage, which is found when the segment is read
+		header, old := record.Batch(head), messageset.Holds(head)
+		size, err := record.PeekSize(head)
+		framed := err == nil && int64(size) <= reader.limit-position
+		switch {
+		case !framed, !old && !anywhere:
+			return false, nil // damage is found when the segment is read
+		case !old:
+			l.epochs.learn(header.LeaderEpoch(), header.BaseOffset())
+		case reader.isOldMessage(position, int64(size)):
+			return true, nil
 		}
-		l.epochs.learn(header.LeaderEpoch(), header.BaseOffset())
 		position += int64(size)
 	}
+	return false, nil
 }
 
 // convertSegment replaces a segment's file and deletes its indexes, which the loader then rebuilds.
@@ -117,7 +118,7 @@ func (l *loader) holdsMessages(s *segment, anywhere bool) (bool, error) {
 func (l *loader) convertSegment(s *segment) error {
 	path, before := s.log.path(), s.size.Load()
 	size, found, err := l.writeConverted(path, path+".tmp", max(oldMessagesEpoch, l.epochs.forOffset(s.base)))
-	if err != nil || !found { // a damaged batch can look like a message
+	if err != nil || !found { // none of the messages can be read
 		return errors.Join(err, l.location.files.fs.Remove(path+".tmp"))
 	}
 	for _, index := range []*entryFile{&s.index.offsets, &s.index.times} {
@@ -174,6 +175,7 @@ func (l *loader) writeConverted(from, to string, epoch cluster.LeaderEpoch) (siz
 // the epochs of the others.
 func (l *loader) copyConverted(target io.Writer, source io.ReaderAt, size int64, epoch cluster.LeaderEpoch) (found bool, err error) {
 	buffer, out := make([]byte, replacementBuffer), []byte(nil)
+	damaged := 0
 	for position := int64(0); position < size; {
 		chunk := buffer[:min(int64(len(buffer)), size-position)]
 		if n, err := source.ReadAt(chunk, position); n < len(chunk) {
@@ -194,13 +196,14 @@ func (l *loader) copyConverted(target io.Writer, source io.ReaderAt, size int64,
 			continue
 		}
 		first := size - position
-		if stated, sizeErr := record.PeekSize(chunk); sizeErr == nil && int64(stated) <= first {
+		if stated, sizeErr := record.PeekSize(chunk); sizeErr == nil && int64(stated) <= first && damaged < irregularitiesMax {
 			if err == nil && stated <= DecompressedMax {
 				buffer = make([]byte, stated) // it was too small
 				continue
 			}
 			first = int64(stated)
 		}
+		damaged++
 		if _, err := io.Copy(target, io.NewSectionReader(source, position, first)); err != nil {
 			return false, err
 		}

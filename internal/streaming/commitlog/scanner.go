@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sort"
 	"sync"
 
 	"understudy/internal/streaming/cluster"
@@ -57,12 +58,15 @@ type headerScanner struct {
 
 // over returns the position or, if a damage begins there, the end of the damage.
 func (s *headerScanner) over(position int64) int64 {
-	for i := range s.damaged {
-		if s.damaged[i].From == position && position < s.limit {
-			position = s.damaged[i].To
-		}
+	for i := damageFrom(s.damaged, position); i < len(s.damaged) && s.damaged[i].From == position && position < s.limit; i++ {
+		position = s.damaged[i].To
 	}
 	return position
+}
+
+// damageFrom returns the index of the first of a segment's damages that begins at or after a position.
+func damageFrom(damaged []Damage, position int64) int {
+	return sort.Search(len(damaged), func(i int) bool { return damaged[i].From >= position })
 }
 
 // at returns the header of the batch at a position, without its Payload, and the size of the batch.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"understudy/internal/platform/vfs"
@@ -187,7 +186,7 @@ func (c *checker) scrubPiece(s *segment, from, limit int64, expected cluster.Off
 	reader := &batchReader{file: file, path: s.log.path, limit: limit, buffer: *buffer}
 	position, first := from, expected
 	for position < limit && position-from < scrubPiece {
-		if at := slices.IndexFunc(damaged, func(d Damage) bool { return d.From == position }); at >= 0 {
+		if at := damageFrom(damaged, position); at < len(damaged) && damaged[at].From == position {
 			position, expected = damaged[at].To, damaged[at].Next
 			continue
 		}

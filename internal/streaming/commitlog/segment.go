@@ -2,9 +2,7 @@ package commitlog
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
 	"sync"
@@ -324,33 +322,6 @@ func (s *segment) loadMaxLocked() error {
 	}
 	s.index.maxKnown = true
 	return nil
-}
-
-// rebuildIndexes rebuilds the indexes from the batches of a scan and those appended since then.
-func (s *segment) rebuildIndexes(found *segmentScan, interval int32) error {
-	s.edits.Add(1)
-	s.index.Lock()
-	err := errors.Join(s.index.offsets.truncate(s.files, 0), s.index.times.truncate(s.files, 0))
-	s.index.maxKnown, s.index.maxTimestamp, s.index.maxOffset = true, record.NoTimestamp, s.base
-	s.index.Unlock()
-	if err != nil {
-		return err
-	}
-	s.timesChecked.Store(true)
-	s.sinceEntry = 0
-	for _, b := range found.batches {
-		if err := s.noteBatch(b.last, b.timestamp, b.position, b.size, interval); err != nil {
-			return err
-		}
-	}
-	err = walk(s, found.limit, s.size.Load(), func(header record.Batch, position, size int64, _ io.ReaderAt) error {
-		return s.noteBatch(header.LastOffset(), header.MaxTimestamp(), position, size, interval)
-	})
-	if err != nil {
-		return err
-	}
-	// The active segment needs its largest timestamp, too: a clean stop writes that entry only after an append.
-	return unlessFull(s.flushIndexes(true))
 }
 
 // truncateIndexes drops the entries at and above an offset.

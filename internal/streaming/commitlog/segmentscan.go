@@ -17,14 +17,16 @@ type segmentScan struct {
 	limit   int64
 	batches []scannedBatch // the good ones
 	damaged []Damage
+	indexed *segment // has the indexes for the good batches: see buildIndexes
 }
 
+// scannedBatch is one batch, or several that follow each other regularly: see joiner.
 type scannedBatch struct {
 	position, size int64
 	base, last     cluster.Offset
-	epoch          cluster.LeaderEpoch
-	timestamp      int64 // the largest
-	confirmed      bool  // it follows damage whose headers lead to its base offset
+	epoch          cluster.LeaderEpoch // of the first one
+	confirmed      bool                // it follows damage whose headers lead to its base offset
+	sparse         bool                // offsets are missing between its batches
 }
 
 // scanSegment reads a segment that ends at byte limit and below offset end. No checksum covers the base
@@ -42,7 +44,7 @@ func (c *checker) scanSegmentWith(s *segment, limit int64, end cluster.Offset, e
 		return nil, err
 	}
 	defer release()
-	found, err := readBatches(reader, 0, s.base, end, joinNone)
+	found, err := readBatches(reader, 0, s.base, end)
 	if err != nil {
 		return nil, err
 	}
@@ -52,78 +54,69 @@ func (c *checker) scanSegmentWith(s *segment, limit int64, end cluster.Offset, e
 		found.excludeFlippedEpoch(s, before, after, epochAt)
 	}
 	found.locate(s.base, end)
-	return found, nil
+	found.indexed, err = buildIndexes(s, reader, found, c.location.config.Load().IndexIntervalBytes)
+	return found, err
 }
 
+var errTooIrregular = errors.New("the segment has too much damage before it")
+
 // readBatches finds the batches with a right checksum from a position on. After damage, it continues with one whose offsets are
-// after the last good batch or, before the first, at least expected, and below end. Batches below the offset joinBelow can
-// share an entry: see joinInner.
-func readBatches(reader *batchReader, from int64, expected, end, joinBelow cluster.Offset) (*segmentScan, error) {
-	limit := reader.limit
-	out := &segmentScan{limit: limit}
-	for position := from; position < limit; {
+// after the last good batch or, before the first, at least expected, and below end. The first batch that reaches one of the
+// borders gets an entry of its own.
+func readBatches(reader *batchReader, from int64, expected, end cluster.Offset, borders ...cluster.Offset) (*segmentScan, error) {
+	out := &segmentScan{limit: reader.limit}
+	entries := joiner{scan: out, borders: slices.Concat(borders, []cluster.Offset{expected, end})}
+	slices.Sort(entries.borders)
+	for position := from; position < reader.limit; {
+		if entries.irregularities >= irregularitiesMax {
+			reader.unchecked = true
+			out.damaged = append(out.damaged, Damage{Path: reader.path(), From: position, To: reader.limit, Cause: errTooIrregular})
+			break
+		}
 		header, size, err := reader.check(position)
 		if err != nil {
-			if !errors.Is(err, ErrCorrupt) || errors.Is(err, errLegacyFormat) {
+			damage, err := reader.measureDamage(position, err, expected, end)
+			if err != nil {
 				return nil, err
 			}
-			next, resyncErr := resync(reader, position+1, expected, end)
-			if errors.Is(resyncErr, errTorn) { // the file has become shorter since the start
-				next, err = limit, errHole
-			} else if resyncErr != nil {
-				return nil, resyncErr
-			}
-			if next == limit && errors.Is(cause(err), errTorn) {
-				cut, readErr := reader.isCutWithin(position, limit)
-				if readErr != nil {
-					return nil, readErr
-				}
-				if cut {
-					err = errHole
-				}
-			}
-			out.damaged = append(out.damaged, Damage{Path: reader.path(), From: position, To: next, Cause: cause(err)})
-			position = next
+			out.damaged = append(out.damaged, damage)
+			position = damage.To
 			continue
 		}
-		b := scannedBatch{
-			position: position, size: size, base: header.BaseOffset(), last: header.LastOffset(), epoch: header.LeaderEpoch(), timestamp: header.MaxTimestamp(),
-		}
+		b := scannedBatch{position: position, size: size, base: header.BaseOffset(), last: header.LastOffset(), epoch: header.LeaderEpoch()}
 		if n := len(out.damaged); n > 0 && out.damaged[n-1].To == position {
 			if b.confirmed, err = reader.damageLeadsTo(out.damaged[n-1].From, expected, b); err != nil {
 				return nil, err
 			}
 		}
-		out.batches = append(out.batches, b)
-		if b.last < joinBelow {
-			out.joinInner()
-		}
+		entries.add(b)
 		expected = b.last + 1
 		position += size
 	}
 	return out, nil
 }
 
-// joinNone is below all offsets.
-const joinNone cluster.Offset = math.MinInt64
-
-// joinInner makes one entry of two, if they are in the middle of the last ones, and those follow each other in one leader epoch
-// without a gap. A segment can have ten million batches, but a judgement needs only those near an irregularity.
-func (v *segmentScan) joinInner() {
-	const margin = 3
-	inner := len(v.batches) - margin - 2
-	if inner < margin {
-		return
+// measureDamage returns the damage that begins at a position, where a check has failed. It ends with nextIntact.
+func (r *batchReader) measureDamage(position int64, failure error, expected, end cluster.Offset) (Damage, error) {
+	if !errors.Is(failure, ErrCorrupt) || errors.Is(failure, errLegacyFormat) {
+		return Damage{}, failure
 	}
-	for i := inner - margin + 1; i < len(v.batches); i++ {
-		before, b := &v.batches[i-1], &v.batches[i]
-		if b.position != before.position+before.size || b.base != before.last+1 || b.epoch != before.epoch {
-			return
-		}
+	damage := Damage{Path: r.path(), From: position, To: r.limit, Cause: cause(failure)}
+	next, err := r.nextIntact(position+1, expected, end)
+	cut := false
+	switch {
+	case errors.Is(err, errTorn): // the file has become shorter since the start
+		cut, err = true, nil
+	case err != nil:
+	case next < r.limit:
+		damage.To = next
+	case errors.Is(damage.Cause, errTorn):
+		cut, err = r.isCutWithin(position, r.limit)
 	}
-	joined, next := &v.batches[inner], v.batches[inner+1]
-	joined.size, joined.last, joined.timestamp = joined.size+next.size, next.last, max(joined.timestamp, next.timestamp)
-	v.batches = slices.Delete(v.batches, inner+1, inner+2)
+	if cut {
+		damage.Cause = errHole
+	}
+	return damage, err
 }
 
 // damageLeadsTo reports whether damage, from a position and an offset on, confirms the base offset of the batch after it. Only the
@@ -180,7 +173,7 @@ func (v *segmentScan) showsGaps(base, end cluster.Offset) bool {
 		if b.position > position {
 			trustedFrom = i + 2
 		}
-		shown = shown || (b.base > expected && trustedFrom <= i && i+1 < len(v.batches))
+		shown = shown || b.sparse || (b.base > expected && trustedFrom <= i && i+1 < len(v.batches))
 		position = b.position + b.size
 	}
 	return shown
@@ -197,28 +190,6 @@ func cause(err error) error {
 		return corrupt.Cause
 	}
 	return err
-}
-
-// resync finds the next valid batch that can follow the damage.
-func resync(reader *batchReader, from int64, expected, end cluster.Offset) (int64, error) {
-	for position := from; position+record.HeaderSize <= reader.limit; position++ {
-		data, err := reader.window(position, record.HeaderSize)
-		if err != nil {
-			return 0, err
-		}
-		header := record.Batch(data)
-		size, err := record.PeekSize(header)
-		framed := err == nil && header.Magic() == record.CurrentMagic && size >= record.HeaderSize && int64(size) <= reader.limit-position
-		if !framed || header.BaseOffset() < expected || header.CheckHeader() != nil || header.LastOffset() >= end {
-			continue
-		}
-		if _, _, err := reader.check(position); err == nil {
-			return position, nil
-		} else if !errors.Is(err, ErrCorrupt) {
-			return 0, err
-		}
-	}
-	return reader.limit, nil
 }
 
 // findMisplaced finds the first batches that do not fit between their neighbours; count is 0 if all fit.
@@ -304,7 +275,7 @@ func oneBitFrom(epoch, right cluster.LeaderEpoch) bool {
 // gaps reports whether offsets are missing between the batches.
 func (v *segmentScan) gaps(base cluster.Offset) bool {
 	for i, b := range v.batches {
-		if b.base > v.endBefore(i, base) {
+		if b.sparse || b.base > v.endBefore(i, base) {
 			return true
 		}
 	}

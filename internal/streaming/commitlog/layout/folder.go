@@ -79,6 +79,7 @@ type Scan struct {
 	// With Headers, it has one run that reaches the end of the file, or none if the headers do not lead there.
 	Runs []Run
 	// IntactTo is the position after the last batch with a right checksum, also if that batch is out of order.
+	// If the scan has left bytes unchecked, it is the end of the file.
 	IntactTo int64
 	// Sparse reports that offsets are missing between batches, and that a later batch confirms this.
 	Sparse bool
