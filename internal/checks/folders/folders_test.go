@@ -41,8 +41,7 @@ func TestEveryFolder(t *testing.T) {
 					e.play(c)
 				}
 			}
-			t.Logf("%d folders, %d crashes of their starts; kept aside: %d like a power loss, %d only in a second copy",
-				e.folders, e.crashes, e.likePowerLoss, e.onlyInTheCopy)
+			t.Logf("%d folders, %d crashes of their starts; kept aside: %d only in a second copy", e.folders, e.crashes, e.onlyInTheCopy)
 			for _, rule := range slices.Sorted(maps.Keys(e.broken)) {
 				t.Errorf("%d folders: %s", e.broken[rule], rule)
 			}
@@ -52,11 +51,11 @@ func TestEveryFolder(t *testing.T) {
 
 // enumeration plays the cases of one log.
 type enumeration struct {
-	t                            *testing.T
-	folders, crashes             int
-	likePowerLoss, onlyInTheCopy int               // folders with an intact batch that is kept aside, and not served
-	broken                       map[string]int    // how many folders break each rule
-	served                       map[uint64]string // what a start serves, by the hash of the files
+	t                *testing.T
+	folders, crashes int
+	onlyInTheCopy    int               // folders with an intact batch that is kept aside, and not served
+	broken           map[string]int    // how many folders break each rule
+	served           map[uint64]string // what a start serves, by the hash of the files
 }
 
 func (e *enumeration) fail(c Case, rule, format string, args ...any) {
@@ -212,9 +211,6 @@ func (e *enumeration) checkServed(c Case, before []byte, l *commitlog.Log, got [
 	for _, batch := range c.Kept {
 		switch {
 		case !bytes.Contains(before, batch) || has(got, batch):
-		case looksLikePowerLoss(c) && batch.BaseOffset() >= l.EndOffset():
-			e.likePowerLoss++
-			return
 		case isOnlyInTheCopy(c, e.t, batch) && slices.ContainsFunc(l.Damages(), func(d commitlog.Damage) bool { return within(batch, d.First, d.Next) }):
 			e.onlyInTheCopy++
 			return
@@ -223,12 +219,6 @@ func (e *enumeration) checkServed(c Case, before []byte, l *commitlog.Log, got [
 			return
 		}
 	}
-}
-
-// looksLikePowerLoss reports whether a power loss leaves the same files as the mishaps: no list says that the closed segments
-// were fsynced, and a recovery point says that they were not. What follows a gap is then kept aside, not served.
-func looksLikePowerLoss(c Case) bool {
-	return !c.Clean && c.Has(CheckpointsOld) && c.Harms("segment-list.deleted")
 }
 
 // isOnlyInTheCopy reports whether a batch is destroyed in its own segment, and intact in one that overlaps. If each of the two has
@@ -253,9 +243,15 @@ func (e *enumeration) checkLossIsKnown(c Case, l *commitlog.Log, got []record.Ba
 	switch {
 	case lacks && informed && !l.LostTail():
 		e.fail(c, "a loss goes unnoticed", "served %v", Offsets(got))
-	case !c.Harms(".log", HighWatermarks) && !looksLikePowerLoss(c) && l.LostTail():
+	case !c.Harms(".log", HighWatermarks) && !hasDoubtfulGaps(c) && l.LostTail():
 		e.fail(c, "a whole log counts as damaged", "%v", l.Damages())
 	}
+}
+
+// hasDoubtfulGaps reports whether nothing tells a cleaner's gaps from those of a power loss: no list says that the closed segments
+// were fsynced, and a recovery point says that they were not. The log then serves all, and asks the other replicas.
+func hasDoubtfulGaps(c Case) bool {
+	return c.Kind == Compacted && !c.Clean && c.Has(CheckpointsOld) && c.Harms("segment-list.deleted")
 }
 
 // checkTransactions requires that a log with all its batches knows its aborted transactions.

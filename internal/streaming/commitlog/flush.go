@@ -58,6 +58,7 @@ func (l *Log) flush(closing bool) error {
 	if err := l.updateList(); err != nil {
 		return l.location.fail(err)
 	}
+	l.location.dir().RecoveryPoints.Set(l.location.tp, plan.target) // last: below it, only the list shows a hole
 	return nil
 }
 
@@ -144,7 +145,6 @@ func (l *Log) finishFlush(plan flushPlan, closing bool) {
 	l.writer.recoveryPoint = max(l.writer.recoveryPoint, plan.target)
 	truncations := l.writer.truncations
 	l.writer.Unlock()
-	l.location.dir().RecoveryPoints.Set(l.location.tp, plan.target)
 	l.synced.raise(plan.target, truncations)
 }
 

@@ -145,7 +145,7 @@ func stoppedWithSegments(t *testing.T) (*vfs.Mem, *Log, []string) {
 	return mem, l, values
 }
 
-func TestAGapThatNoCrashOfOursHasLeftIsAHole(t *testing.T) {
+func TestAGapAboveTheRecoveryPointIsAHoleWhoeverWroteTheLog(t *testing.T) {
 	mem, closed, want := stoppedWithSegments(t)
 	segments, at := closed.published.segments, closed.location
 	last := segments[len(segments)-1].base
@@ -155,6 +155,9 @@ func TestAGapThatNoCrashOfOursHasLeftIsAHole(t *testing.T) {
 		"moved, with an older list": func(disk *vfs.Mem) error {
 			older := segmentList{{0, segments[0].length()}}
 			return errors.Join(disk.Remove(points), vfs.WriteFile(disk, at.filePath(segmentListName), older.encode(), true))
+		},
+		"our broker was killed": func(disk *vfs.Mem) error {
+			return errors.Join(disk.Remove(at.filePath(segmentListName)), vfs.WriteFile(disk, points, []byte("0\n1\nsongs 0 0\n"), true))
 		},
 		"Apache's broker was killed": func(disk *vfs.Mem) error {
 			return errors.Join(

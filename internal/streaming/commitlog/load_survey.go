@@ -3,7 +3,6 @@ package commitlog
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
 	"strings"
@@ -44,12 +43,6 @@ func (v *survey) decide(hints knownEnds) (layout.Plan, error) {
 	}
 	if n := len(v.segments); n > 0 && v.folder.Clean {
 		v.confirmedFrom, v.folder.KnownEnd = hints.lookUp(v.location.tp, v.epochs, v.segments[n-1], v.folder.RecoveryPoint.Offset)
-	}
-	if n := len(v.segments); n > 0 && !v.folder.Clean {
-		var err error
-		if v.folder.Traces.Preallocated, err = v.isPreallocated(v.segments[n-1]); err != nil {
-			return layout.Plan{}, err
-		}
 	}
 	for {
 		plan := layout.Decide(v.folder)
@@ -217,24 +210,6 @@ func (v *survey) describeSegments() error {
 		})
 	}
 	return nil
-}
-
-// isPreallocated reports whether both indexes of a segment were given the same room, and the offset index has not used it.
-// Ours grow with their entries.
-func (v *survey) isPreallocated(s *segment) (bool, error) {
-	const leastRoom = 1024
-	room := s.index.offsets.onDisk * offsetEntrySize
-	difference := room - s.index.times.onDisk*timeEntrySize
-	if room < leastRoom || difference <= -offsetEntrySize || difference >= timeEntrySize {
-		return false, nil
-	}
-	file, err := v.location.files.fs.Open(v.location.filePath(offsetName(s.base, indexSuffix)))
-	if err != nil {
-		return false, err
-	}
-	var last [offsetEntrySize]byte
-	_, err = io.ReadFull(io.NewSectionReader(file, int64(room-len(last)), offsetEntrySize), last[:])
-	return last == [offsetEntrySize]byte{}, errors.Join(err, file.Close())
 }
 
 // lacksIndexes reports whether a segment that was found at the start has lost an index. An empty segment

@@ -1,6 +1,8 @@
 package commitlog
 
 import (
+	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
@@ -30,28 +32,64 @@ func tornFollower(t *testing.T) *vfs.Mem {
 	return disk
 }
 
-func TestAPowerLossLeavesNoGapInACompactedLog(t *testing.T) {
-	disk := tornFollower(t)
-	second := content(t, disk, testDir+"/songs-0/"+offsetName(6, logSuffix))
-	l := reopened(t, disk)
-	aside := l.Truncations()
-	if l.EndOffset() != 4 || len(aside) != 1 || aside[0].From != 6 || aside[0].End != 8 {
-		t.Fatalf("the log ends at %d, and has kept aside %+v", l.EndOffset(), aside)
-	}
-	if !slices.Equal(content(t, disk, aside[0].Path+"/"+offsetName(6, logSuffix)), second) {
-		t.Error("the folder has other bytes than the segment had")
+func TestAGapAfterAPowerLossIsAHoleUntilItsRepair(t *testing.T) {
+	disk, watching := tornFollower(t), true
+	var killed []*vfs.Mem
+	m := steppedCleaner(t, vfs.WithFaults(disk, func(op vfs.Operation, _ string) error {
+		if watching && op != vfs.OpRead {
+			killed = append(killed, disk.Clone())
+		}
+		return nil
+	}), newClock(1))
+	must.NoError(t, m.Get(testPartition).Flush())
+	must.NoError(t, m.Close(true))
+	watching = false
+	for i, disk := range append(killed, disk) {
+		l := reopened(t, disk)
+		holes := l.Damages()
+		if l.EndOffset() != 8 || !l.LostTail() || len(holes) != 1 || holes[0].First != 4 || holes[0].Next != 6 {
+			t.Fatalf("kill %d: the log ends at %d, with the damages %v", i, l.EndOffset(), holes)
+		}
 	}
 }
 
-func TestAFullDiskDoesNotStopTheStartAfterAPowerLoss(t *testing.T) {
-	disk := vfs.WithFaults(tornFollower(t), func(op vfs.Operation, path string) error {
-		if op == vfs.OpMkdir && strings.Contains(path, "truncated-") {
-			return syscall.ENOSPC
-		}
-		return nil
-	})
-	if l := openManager(t, testConfig(disk, testDir)).Get(testPartition); l == nil || l.EndOffset() != 4 {
-		t.Error("the log is not there, or has a gap")
+// The truncated batches are shorter than those that replace them. If they came back, only a gap would separate two histories.
+func TestATruncationIsDurableBeforeTheNextSegmentExists(t *testing.T) {
+	disk, config := vfs.NewMem(), DefaultLogConfig()
+	config.SegmentBytes = 4 * int64(len(batchOf(t, record.DefaultOptions(), 1, "v0")))
+	l := openLog(t, steppedCleaner(t, disk, newClock(1)), config)
+	copyBatches(t, l, 1, 0, 1, 2)
+	must.NoError(t, syncCached(l.location.files, &l.published.active().log)) // the kernel writes it by itself
+	must.NoError(t, l.TruncateTo(1))
+	copyBatches(t, l, 2, 1, 2, 3)
+	copyBatches(t, l, 2, 4)
+	must.NoError(t, syncCached(l.location.files, &l.published.active().log))
+	must.NoError(t, errors.Join(disk.SyncDir(l.Path()), disk.SyncDir(testDir)))
+	if l = reopened(t, disk.Crash(nil)); l.EndOffset() != 5 || l.EpochForOffset(1) != 2 || len(l.Damages()) > 0 {
+		t.Errorf("the log ends at %d, has the epochs %v, and the damages %v", l.EndOffset(), l.Epochs(), l.Damages())
+	}
+}
+
+// The checkpoints were copied early, and the folder later, without the files that end with .deleted.
+func TestACopyOfARunningBrokerKeepsItsCompactedLog(t *testing.T) {
+	disk := vfs.NewMem()
+	m := steppedCleaner(t, disk, newClock(1))
+	l := openLog(t, m, smallSegments())
+	for i := range 100 {
+		keyed(t, l, 1, fmt.Sprint("customer", i), "v")
+		keyed(t, l, 1, "busy", "v")
+		keyed(t, l, 1, "busy", "v")
+	}
+	m.Background()
+	m.Compact()
+	m.Background()
+	want := allValues(t, l)
+	disk = disk.Clone()
+	must.NoError(t, errors.Join(disk.Remove(l.location.filePath(segmentListName)), disk.Remove(testDir+"/"+cleanedName)))
+	must.NoError(t, vfs.WriteFile(disk, testDir+"/"+recoveryPointName, []byte("0\n1\nsongs 0 3\n"), true))
+	l = openLog(t, steppedCleaner(t, disk, newClock(1)), smallSegments())
+	if got, _ := readAround(t, l); !slices.Equal(got, want) || l.EndOffset() != 300 {
+		t.Errorf("%d of %d records are served, and the log ends at %d", len(got), len(want), l.EndOffset())
 	}
 }
 

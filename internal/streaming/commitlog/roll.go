@@ -129,6 +129,9 @@ func (w *writer) roll(base cluster.Offset, nowMs int64) (*segment, error) {
 	if err := w.pinRecoveryPoint(); err != nil {
 		return nil, w.location.failUnlessFull(err)
 	}
+	if err := w.syncCut(old); err != nil {
+		return nil, w.location.fail(err)
+	}
 	if err := old.flushIndexes(true); err != nil {
 		return nil, w.location.failUnlessFull(err)
 	}
@@ -162,6 +165,15 @@ func (w *writer) pinRecoveryPoint() error {
 	}
 	points.Set(w.location.tp, w.recoveryPoint)
 	return points.Write(false)
+}
+
+// syncCut fsyncs a segment that is about to be closed, if no fsync has followed its truncation. Otherwise a power loss could
+// bring the truncated batches back, and keep the next segment. A start would take both for one history, with a hole between them.
+func (w *writer) syncCut(s *segment) error {
+	if w.truncations == 0 || w.cutTo < s.base || w.cutTo < w.synced.end() {
+		return nil
+	}
+	return w.location.syncSegments([]*segment{s}, false)
 }
 
 // undoRoll removes a segment whose files had no room. A start would take it for the end of the log.

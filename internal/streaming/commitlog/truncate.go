@@ -109,6 +109,7 @@ func (w *writer) truncate(offset cluster.Offset) error {
 	w.truncations++
 	w.dirty, w.inheritedEnd = true, min(w.inheritedEnd, end)
 	w.synced.lower(end)
+	w.cutTo = end
 
 	if err := w.location.dropSegments(dropped); err != nil {
 		return w.location.fail(err)

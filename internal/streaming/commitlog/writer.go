@@ -34,6 +34,7 @@ type writer struct {
 	proven             cluster.Offset // see ProvenOffset
 	inheritedEnd       cluster.Offset // the records below it are from before the start
 	movedEnd           cluster.Offset // the last move to another directory has fsynced the batches below it
+	cutTo              cluster.Offset // where the last truncation ended the log; see syncCut
 	dirty              bool           // a clean close would change the files
 	cleanStop          bool           // see StoppedCleanly; constant after loading
 }

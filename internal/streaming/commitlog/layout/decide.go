@@ -40,13 +40,13 @@ import (
 //	batches beyond the next segment's base   the log ends with them (b)        one copy goes aside (overlap.go)
 //	bytes after the segment's whole content  are cut                           are cut
 //	other bytes after the last batch         the log ends before them          damage (c)
-//	a gap before the next segment            the log ends before it (d)        stays; a hole if the list says so (e)
+//	a gap before the next segment            stays, and is a hole (d)          stays; a hole if the list says so (e)
 //
 //	(a) unless the leader epoch checkpoint has it
 //	(b) if the two segments have different leader epochs there
 //	(c) in the last segment, only if a clean stop says where it ended; otherwise they are cut
-//	(d) unless another program's cleaner has left it, or no segment could span it. If Apache's broker wrote the log last, the
-//	    gap stays, as with that broker, and is a hole
+//	(d) a copy of a running broker can have a cleaner's gap there, so a repair decides. If no intact batch of the same history
+//	    follows directly, the gap is a torn end, and the log ends before it
 //	(e) see holes.go; also if the list ends before it, and no recovery point says whether it is the work of a crash
 //
 // start.go decides where the log begins.
@@ -87,7 +87,6 @@ type decision struct {
 	rest []Segment // those after the one that is being judged
 
 	latestEpoch cluster.LeaderEpoch // of the last kept batch, if it was read
-	sparse      bool                // offsets are missing within a kept segment
 	// unproven reports that the log keeps something that a later start could take for the work of a crash.
 	unproven bool
 }
@@ -189,8 +188,7 @@ func (d *decision) judge(segment Segment) {
 	s.runs = d.believedRuns(segment, d.rest)
 	d.judgeRuns(s)
 	d.judgeOverlaps(s)
-	d.sparse = d.sparse || s.Scan.Sparse || d.keepsUnconfirmed(s)
-	d.plan.Gaps = d.plan.Gaps || d.sparse
+	d.plan.Gaps = d.plan.Gaps || d.keepsUnconfirmed(s)
 	if len(d.rest) > 0 {
 		d.judgeClosedEnd(s)
 	}
@@ -291,30 +289,35 @@ func (d *decision) judgeClosedEnd(s *judged) {
 	complete := s.end() == next || d.isCompleteByList(s)
 	trailing := s.intactSize() < s.size
 	crash := d.crashCanHaveChanged(s.Segment)
-	unexplained := !trailing && !d.explainsGap(s, next)
+	unspannable := next-s.Base > math.MaxInt32 // the writer fsyncs before such a gap
+	gap := !trailing && !unspannable
 	switch {
 	case complete && trailing:
 		d.cut(s, len(s.runs), Surplus)
 	case complete:
-	case crash && (trailing || (unexplained && !d.Traces.Preallocated)):
+	case crash && trailing, crash && gap && !d.continuesAfterGap():
 		d.removeRest(LostEnd)
 	default:
 		beyondList := d.Listed != nil && !d.Clean && next > d.plan.Flushed
-		s.short = unexplained && (crash || beyondList)
+		s.short = gap && (crash || beyondList)
 		s.damaged = s.damaged || trailing
-		d.unproven = d.unproven || next > d.plan.Flushed
+		// A hole needs no proof. Below a recovery point, it would pass for a cleaner's gap until the list has it.
+		d.unproven = d.unproven || (next > d.plan.Flushed && !s.short)
 	}
+}
+
+// continuesAfterGap reports whether the next segment that is not empty begins with an intact batch, of no earlier leader epoch.
+func (d *decision) continuesAfterGap() bool {
+	i := slices.IndexFunc(d.rest, func(s Segment) bool { return s.Size > 0 })
+	if i < 0 {
+		return false
+	}
+	runs := d.later(i).runs
+	return len(runs) > 0 && runs[0].From == 0 && (runs[0].Epoch >= d.latestEpoch || d.LowerEpochs)
 }
 
 func (d *decision) isCompleteByList(s *judged) bool {
 	return s.intactSize() > 0 && s.intactSize() == d.listedSize(s.Base)
-}
-
-// explainsGap reports whether something other than a crash has left a gap after a segment. Our own logs get the marker before
-// their first gap, so gaps without it are from another program's cleaner. The writer fsyncs before a gap that no segment can span.
-func (d *decision) explainsGap(s *judged, next cluster.Offset) bool {
-	foreignCleaner := s.Replaced || (d.sparse && !d.Gaps)
-	return foreignCleaner || next-s.Base > math.MaxInt32
 }
 
 // judgeLastEnd looks after the last batch of the log.

@@ -47,7 +47,6 @@ type Traces struct {
 	OffsetIndexes, TimeIndexes []cluster.Offset // of all such files, with or without their segment
 	Renamed                    []cluster.Offset // of the segments that a broker was deleting or replacing
 	Placeholder                bool             // an earlier version has noted that the first segment is one
-	Preallocated               bool             // the last segment's indexes are as Apache's broker leaves them when it is killed
 }
 
 // Segment is a file of batches.
