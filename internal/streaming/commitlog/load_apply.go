@@ -131,39 +131,46 @@ func (l *loader) remove(step layout.Step, aside *aside) error {
 	if err := at.unlist([]*segment{s}); err != nil {
 		return err
 	}
-	folder, err := aside.keep(step, s)
+	bytes := s.length()
+	folder, err := aside.keep(step, s, l.survey.isLinked(s))
 	if err != nil {
 		return err
 	}
 	at.dir().Logger.Warn("removed a segment", "topic", at.tp.Topic, "partition", at.tp.Partition,
-		"path", s.log.path(), "bytes", s.length(), "cause", step.Rule, "keptIn", folder)
+		"path", s.log.path(), "bytes", bytes, "cause", step.Rule, "keptIn", folder)
 	// A later cut must not reach the disk before the removal.
 	return cmp.Or(at.dropSegments([]*segment{s}), at.files.fs.SyncDir(at.path()))
 }
 
 func (l *loader) cut(step layout.Step, aside *aside) error {
 	at, s := l.location, l.segment(step.Base)
-	folder, err := aside.keep(step, s)
-	if err != nil {
-		return err
-	}
 	if step.Rule == layout.Overlap { // it is no hole
 		if err := at.unlist([]*segment{s}); err != nil {
 			return err
 		}
 	}
-	at.dir().Logger.Warn("removed the end of a segment", "topic", at.tp.Topic, "partition", at.tp.Partition, "path", s.log.path(),
-		"position", step.Size, "bytes", s.length()-step.Size, "end", step.Offsets.First, "cause", step.Rule, "keptIn", folder)
-	file, err := at.files.acquire(&s.log)
+	bytes := s.length() - step.Size
+	folder, err := aside.keep(step, s, l.survey.isLinked(s))
 	if err != nil {
 		return err
 	}
-	defer at.files.release(&s.log)
-	if err := errors.Join(file.Truncate(step.Size), file.Sync()); err != nil {
+	at.dir().Logger.Warn("removed the end of a segment", "topic", at.tp.Topic, "partition", at.tp.Partition, "path", s.log.path(),
+		"position", step.Size, "bytes", bytes, "end", step.Offsets.First, "cause", step.Rule, "keptIn", folder)
+	return s.shorten(step.Size)
+}
+
+// shorten durably cuts the file of a segment that is being loaded. A later step fits its indexes.
+func (s *segment) shorten(size int64) error {
+	file, err := s.files.acquire(&s.log)
+	if err != nil {
 		return err
 	}
-	s.size.Store(step.Size)
-	s.integrity.truncate(step.Size)
+	defer s.files.release(&s.log)
+	if err := errors.Join(file.Truncate(size), file.Sync()); err != nil {
+		return err
+	}
+	s.size.Store(size)
+	s.integrity.truncate(size)
 	return nil
 }
 

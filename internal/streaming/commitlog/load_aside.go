@@ -2,12 +2,15 @@ package commitlog
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
 
 	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/layout"
+	"understudy/internal/streaming/record"
 )
 
 // aside is the folder for what one start takes out of a log. It is a Truncation like that of other records from before a start:
@@ -33,44 +36,125 @@ func newAside(at *location, steps []layout.Step) *aside {
 }
 
 // keep puts into the folder what a step takes out of a segment, if the plan asks for that. It returns the folder, or "".
-// On a full disk, the remains of a crash go without a copy: the broker must return by itself.
-func (a *aside) keep(step layout.Step, s *segment) (folder string, err error) {
+// linked reports that the segment's file is a symbolic link. That is copied: a relative one would lead nowhere from the folder,
+// and to shorten its target makes no room here.
+func (a *aside) keep(step layout.Step, s *segment, linked bool) (folder string, err error) {
 	if !step.Aside {
 		return "", nil
 	}
-	at := a.location
-	switch err := a.add(step, s); {
-	case err == nil:
-		return a.truncation.Path, nil
-	case vfs.IsFull(err) && step.Rule.ByCrash():
-		at.dir().Logger.Error("no room to keep what a crash has cut off from a log", "path", s.log.path(), "from", step.Offsets.First, "error", err)
-		return "", at.files.fs.RemoveAll(at.filePath(unfinishedCopy))
+	switch err = a.create(); {
+	case err != nil:
+	case linked:
+		err = a.copyEnd(s, piece{step.KeepFrom, s.base})
+	case step.Action == layout.Remove && step.KeepFrom == 0:
+		err = a.moveFile(s)
 	default:
-		return "", fmt.Errorf("keep offsets from %d on aside, because %s: %w", step.Offsets.First, step.Rule, err)
+		err = a.moveEnd(s, piece{step.KeepFrom, s.base})
+	}
+	if err == nil {
+		return a.truncation.Path, nil
+	}
+	if vfs.IsFull(err) {
+		_ = a.location.files.fs.Remove(a.truncation.Path) // only if it is empty
+		err = fmt.Errorf("%w; make room on that disk, and start the broker again", err)
+	}
+	return "", fmt.Errorf("keep offsets from %d on aside, because %s: %w", step.Offsets.First, step.Rule, err)
+}
+
+func (a *aside) moveFile(s *segment) error {
+	if err := syncCached(s.files, &s.log); err != nil {
+		return err
+	}
+	s.markDeleted()
+	return a.take(s.log.path(), s.base)
+}
+
+// piece is the end of a segment from a position on. Its offsets are at least base.
+type piece struct {
+	position int64
+	base     cluster.Offset
+}
+
+func (a *aside) copyEnd(s *segment, end piece) error {
+	path := a.location.filePath(unfinishedCopy)
+	err := s.copyTo(path, end.position, s.length(), func(int64) error { return nil })
+	if err == nil {
+		err = a.take(path, end.base)
+	}
+	if err != nil {
+		return errors.Join(err, a.location.files.fs.RemoveAll(path))
+	}
+	return nil
+}
+
+// moveEnd is copyEnd for a disk that may be full. It then copies the second half first, and cuts that off, which makes room
+// for the first half. So the move needs only as much room as the largest batch.
+func (a *aside) moveEnd(s *segment, end piece) error {
+	full := a.copyEnd(s, end)
+	if !vfs.IsFull(full) {
+		return full
+	}
+	second, err := secondHalf(s, end)
+	if err != nil || second == end {
+		return cmp.Or(err, full)
+	}
+	if err := a.moveEnd(s, second); err != nil {
+		return err
+	}
+	if err := s.shorten(second.position); err != nil {
+		return err
+	}
+	return a.moveEnd(s, end)
+}
+
+// secondHalf divides the end of a segment near its middle, but not within an intact batch. It returns all if it cannot.
+func secondHalf(s *segment, end piece) (piece, error) {
+	reader, release, err := s.newBatchReader(s.length())
+	if err != nil {
+		return end, err
+	}
+	defer release()
+	middle := (end.position + reader.limit) / 2
+	at := end
+	for {
+		next := piece{base: at.base}
+		header, size, err := reader.check(at.position)
+		intact := err == nil
+		if intact {
+			next = piece{at.position + size, header.NextOffset()}
+		} else if errors.Is(err, ErrCorrupt) {
+			next.position, err = reader.nextIntact(at.position+1, 0, math.MaxInt64)
+		}
+		switch {
+		case err != nil:
+			return end, err
+		case next.position <= middle:
+			at = next
+		case at != end:
+			return at, nil
+		case next.position < reader.limit:
+			return next, nil
+		case intact || middle-end.position < record.HeaderSize:
+			return end, nil
+		default: // all is damaged
+			return piece{middle, end.base + 1}, nil
+		}
 	}
 }
 
-func (a *aside) add(step layout.Step, s *segment) error {
-	at, fsys := a.location, a.location.files.fs
-	source := s.log.path()
-	if step.Action == layout.Cut {
-		source = at.filePath(unfinishedCopy)
-		if err := s.copyTo(source, step.Size, s.length(), func(int64) error { return nil }); err != nil {
-			return err
+// take renames a file into the folder. Its name is the first free one from an offset on.
+func (a *aside) take(path string, base cluster.Offset) error {
+	fsys, folder := a.location.files.fs, a.truncation.Path
+	for {
+		if _, err := fsys.Stat(filepath.Join(folder, offsetName(base, logSuffix))); err != nil {
+			break
 		}
-	} else if err := syncCached(at.files, &s.log); err != nil {
+		base++
+	}
+	if err := fsys.Rename(path, filepath.Join(folder, offsetName(base, logSuffix))); err != nil {
 		return err
 	}
-	if err := a.create(); err != nil {
-		return err
-	}
-	if step.Action == layout.Remove {
-		s.markDeleted()
-	}
-	if err := fsys.Rename(source, filepath.Join(a.truncation.Path, offsetName(s.base, logSuffix))); err != nil {
-		return err
-	}
-	return cmp.Or(fsys.SyncDir(a.truncation.Path), fsys.SyncDir(at.path()))
+	return cmp.Or(fsys.SyncDir(folder), fsys.SyncDir(a.location.path()))
 }
 
 // create makes the folder, under a name that no earlier start has used.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/layout"
 	"understudy/internal/streaming/commitlog/logdir"
@@ -61,6 +62,12 @@ func (v *survey) decide(hints knownEnds) (layout.Plan, error) {
 
 func (v *survey) has(name string) bool {
 	return slices.ContainsFunc(v.entries, func(entry fs.DirEntry) bool { return entry.Name() == name })
+}
+
+// isLinked reports whether the file of a segment was a symbolic link when the folder was listed.
+func (v *survey) isLinked(s *segment) bool {
+	name := offsetName(s.base, logSuffix)
+	return slices.ContainsFunc(v.entries, func(entry fs.DirEntry) bool { return vfs.IsLink(entry) && entry.Name() == name })
 }
 
 // readNames lists the folder, and reads its list of segments and its leader epochs.

@@ -349,6 +349,7 @@ func (d *decision) cut(s *judged, runs int, rule Rule) {
 	intact := s.Scan.IntactTo > s.size
 	wasFlushed := rule != Surplus && s.end() < d.plan.Flushed
 	step := Step{Action: Cut, Rule: rule, Base: s.Base, Size: s.size, Offsets: Range{s.end(), next}, Aside: intact || wasFlushed}
+	step.KeepFrom = s.size
 	earlier := slices.IndexFunc(d.plan.Steps, func(other Step) bool { return other.Action == Cut && other.Base == s.Base })
 	if earlier < 0 {
 		d.add(step)

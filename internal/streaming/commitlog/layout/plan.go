@@ -70,6 +70,8 @@ type Step struct {
 	Offsets Range
 	// Aside reports that Remove or Cut takes out more than a torn end, and must keep it.
 	Aside bool
+	// KeepFrom is the position from which it is kept. What is before that stays in the log, or is below the log start.
+	KeepFrom int64
 	// Damaged reports that Reindex or Recover will find damage, which stays for a repair.
 	Damaged bool
 }
