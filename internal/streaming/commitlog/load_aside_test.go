@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strings"
 	"syscall"
@@ -85,5 +86,39 @@ func TestAStartWithoutAnyRoomDeletesNothing(t *testing.T) {
 		if kept := reopened(t, disk).Truncations(); len(kept) != 1 || lacksBatches(t, disk, original) {
 			t.Errorf("with room to %s: %v", refused, kept)
 		}
+	}
+}
+
+// DeleteRecords is answered when the checkpoints are durable. The records that it has deleted need not be.
+func TestAPowerLossAfterDeleteRecordsKeepsNothingAside(t *testing.T) {
+	disk := vfs.NewMem()
+	l := openLog(t, steppedCleaner(t, disk, newClock(1)), damageConfig())
+	for range 40 {
+		keyed(t, l, 1, "k", "fsynced")
+	}
+	must.NoError(t, l.Flush())
+	keyed(t, l, 1, "k", "lost")
+	must.NoError(t, l.AdvanceStart(41))
+	must.NoError(t, SaveStarts(l)[0])
+	disk = disk.Crash(nil)
+	l = reopened(t, disk)
+	if left := segmentsIn(t, disk, l.Path()); l.StartOffset() != 41 || l.EndOffset() != 41 || len(left) > 0 || len(l.Truncations()) > 0 {
+		t.Errorf("the log has the offsets %d to %d, %d bytes, and the folders %v", l.StartOffset(), l.EndOffset(), len(left), l.Truncations())
+	}
+}
+
+func TestOnlyRecordsFromTheLogStartOnAreKeptAside(t *testing.T) {
+	const start = 200 // after the zeros, at which the log ends
+	disk, original := withUnwrittenPage(t)
+	for _, name := range []string{logStartName, highWatermarkName} {
+		must.NoError(t, vfs.WriteFile(disk, testDir+"/"+name, fmt.Appendf(nil, "0\n1\nsongs 0 %d\n", start), true))
+	}
+	l := reopened(t, disk)
+	aside := l.Truncations()
+	if l.EndOffset() != start || len(aside) != 1 || aside[0].From != start || aside[0].End != 250 {
+		t.Fatalf("the log ends at %d, and has kept aside %+v", l.EndOffset(), aside)
+	}
+	if kept, want := segmentsIn(t, disk, l.Path()), original[len(original)/250*start:]; !bytes.Equal(kept, want) {
+		t.Errorf("%d bytes are left instead of %d", len(kept), len(want))
 	}
 }

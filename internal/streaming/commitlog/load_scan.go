@@ -51,11 +51,17 @@ func (v *survey) scan(i int, depth layout.Depth, flushed cluster.Offset) (layout
 
 // readBatches reads the i-th segment from a position on.
 func (v *survey) readBatches(i int, reader *batchReader, from int64) (*segmentScan, error) {
+	return readBatches(reader, from, v.segments[i].base, math.MaxInt64, v.borders(i)...)
+}
+
+// borders returns the offsets at which the runs of the i-th segment begin, ascending: see layout.Run.
+func (v *survey) borders(i int) []cluster.Offset {
 	var borders []cluster.Offset
 	for _, later := range v.segments[i+1:] {
 		borders = append(borders, later.base)
 	}
-	return readBatches(reader, from, v.segments[i].base, math.MaxInt64, borders...)
+	at, _ := slices.BinarySearch(borders, v.folder.LogStart.Offset)
+	return slices.Insert(borders, at, v.folder.LogStart.Offset)
 }
 
 // scanHeaders reads the headers after the last index entry. It also prepares the offset index for appends.
@@ -151,7 +157,7 @@ func (v *survey) summarize(i int, reader *batchReader, found *segmentScan, from 
 	} else {
 		previous.Next = found.batches[0].base
 	}
-	later := v.segments[i+1:]
+	borders := v.borders(i)
 	for n, b := range found.batches {
 		run := layout.Run{From: b.position, To: b.position + b.size, First: b.base, Next: b.last + 1, Epoch: b.epoch}
 		isLast := n == len(found.batches)-1
@@ -179,9 +185,9 @@ func (v *survey) summarize(i int, reader *batchReader, found *segmentScan, from 
 		if err != nil {
 			return layout.Scan{}, err
 		}
-		for len(later) > 0 && run.Next > later[0].base {
+		for len(borders) > 0 && run.Next > borders[0] {
 			continues = false
-			later = later[1:]
+			borders = borders[1:]
 		}
 		if continues {
 			result.Runs[len(result.Runs)-1].To = run.To

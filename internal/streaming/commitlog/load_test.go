@@ -121,23 +121,6 @@ func TestAForeignFolderIsRecoveredAfterACleanStop(t *testing.T) {
 	}
 }
 
-// The folder was replaced by an older copy, which ends before the records that were deleted since.
-func TestSegmentsBeforeTheStartAreKeptAside(t *testing.T) {
-	disk, _ := damageLog(t)
-	segments, _ := filesOf(t, disk, logSuffix)
-	for _, name := range []string{logStartName, highWatermarkName} {
-		must.NoError(t, vfs.WriteFile(disk, testDir+"/"+name, []byte("0\n1\nsongs 0 4000\n"), true))
-	}
-	l := reopened(t, disk)
-	aside := l.Truncations()
-	if l.StartOffset() != 4000 || l.EndOffset() != 4000 || len(aside) != 1 {
-		t.Fatalf("the log has the offsets %d to %d, and has kept aside %+v", l.StartOffset(), l.EndOffset(), aside)
-	}
-	if files, err := disk.List(aside[0].Path); err != nil || len(files) != len(segments) {
-		t.Errorf("%d of %d segments are kept: %v", len(files), len(segments), err)
-	}
-}
-
 // A kill has kept the new leader epochs and the high watermark, but not the new log start: the disk was full.
 func TestALogStartThatMovesBackHasItsEpochs(t *testing.T) {
 	_, disk := electedOften(t, 3)

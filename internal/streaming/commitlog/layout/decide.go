@@ -11,7 +11,7 @@ import (
 // Three rules hold for every Plan:
 //
 //  1. Checkpoints, marks and hints only spare work. Without them, a start reads more, and keeps the same records.
-//  2. A start removes only a torn end. Whatever else it takes out of the log, it keeps aside.
+//  2. A start removes only a torn end, and records below the log start. Whatever else it takes out of the log, it keeps aside.
 //  3. Every intact batch stays in the log, unless it was deleted, is there twice, or follows what a crash has destroyed.
 //
 // What follows the work of a crash must go: it was never fsynced, can be of another history than the rest, and would hide from
@@ -65,6 +65,7 @@ func Decide(f Folder) Plan {
 		d.judge(s)
 	}
 	d.reachStart()
+	d.leaveOutDeleted()
 	d.findHoles()
 	d.findStarts()
 	d.findRecoveryPoint()

@@ -87,7 +87,8 @@ type Scan struct {
 	Unconfirmed bool
 }
 
-// Run is adjoining batches of one leader epoch. A new run begins with the first batch that reaches the base of a later segment.
+// Run is adjoining batches of one leader epoch. A new run begins with the first batch that reaches the base of a later segment,
+// or the log start.
 type Run struct {
 	From, To    int64 // positions
 	First, Next cluster.Offset

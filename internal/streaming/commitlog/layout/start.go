@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"slices"
 
 	"understudy/internal/streaming/cluster"
@@ -11,7 +12,7 @@ import (
 //	the local start                                                     is
 //	------------------------------------------------------------------  -------------------------------------------
 //	the checkpoint is above the log's end and above its high watermark  the first segment: the checkpoint is wrong
-//	the checkpoint is above the log's end                               the checkpoint; all segments go aside
+//	the checkpoint is above the log's end                               the checkpoint; all segments go
 //	otherwise                                                           the checkpoint or, if higher, the first
 //	                                                                    segment or placeholder
 //
@@ -21,6 +22,8 @@ import (
 //	the folder has remote-records, and the checkpoint has the log       the checkpoint
 //	otherwise                                                           the checkpoint or, if higher, the first
 //	                                                                    leader epoch
+//
+// Records below the checkpoint were deleted on request, so none of them is kept aside.
 
 // MayHaveRemote reports whether missing first segments are normal for the log.
 func (f *Folder) MayHaveRemote() bool { return f.Remote || f.Tiered }
@@ -45,9 +48,38 @@ func (d *decision) reachStart() {
 	}
 	d.plan.Steps = slices.DeleteFunc(d.plan.Steps, func(step Step) bool { return step.Action != Remove })
 	for _, k := range d.kept {
-		d.add(Step{Action: Remove, Rule: BelowStart, Base: k.base, Offsets: Range{k.base, k.end}, Aside: k.size > 0})
+		s := d.found(k.base)
+		end := max(k.end, s.end())
+		d.add(Step{Action: Remove, Rule: BelowStart, Base: k.base, Offsets: Range{k.base, end}, Aside: s.Scan.IntactTo > 0})
 	}
 	d.kept = nil
+}
+
+// leaveOutDeleted takes the batches below the log start out of what the steps keep aside.
+func (d *decision) leaveOutDeleted() {
+	for i := range d.plan.Steps {
+		step := &d.plan.Steps[i]
+		if !step.Aside || step.Offsets.First >= d.start() {
+			continue
+		}
+		s := d.found(step.Base)
+		if s.Scan.Depth < Tail { // its offsets are not known
+			continue
+		}
+		for _, run := range s.runs {
+			if run.Next <= d.start() {
+				step.KeepFrom = max(step.KeepFrom, run.To)
+			}
+		}
+		step.Aside = s.Scan.IntactTo > step.KeepFrom
+		step.Offsets.First = min(d.start(), step.Offsets.Next)
+	}
+}
+
+// found returns a segment with all runs of its scan.
+func (d *decision) found(base cluster.Offset) *judged {
+	i, _ := slices.BinarySearchFunc(d.Segments, base, func(s Segment, base cluster.Offset) int { return cmp.Compare(s.Base, base) })
+	return &judged{Segment: d.Segments[i], runs: d.Segments[i].Scan.Runs}
 }
 
 func (d *decision) findStarts() {
