@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -25,6 +26,7 @@ func (m *Manager) removeDuplicates() {
 		if err := d.FS.SyncDir(d.Path); err != nil {
 			_ = d.Fail(err)
 		}
+		m.forgetLinksToTwins(d)
 	}
 	for _, mark := range []string{moveSourceName, moveTargetName, ""} {
 		for d := range m.dirs.Usable {
@@ -73,6 +75,18 @@ func (m *Manager) isLeftOver(d *logdir.Directory, tp cluster.TopicPartition, mar
 	}
 	twinBase, twinSize, twinErr := lastSegment(d.FS, m.twin(d, tp))
 	return err == nil && twinErr == nil && cmp.Or(cmp.Compare(base, twinBase), cmp.Compare(size, twinSize)) <= 0
+}
+
+// forgetLinksToTwins is for an operator who has moved a folder to another log directory, and left a symbolic link. That is no
+// second folder: to remove it would empty the only one.
+func (m *Manager) forgetLinksToTwins(d *logdir.Directory) {
+	for tp := range d.FoundLinks {
+		own, ownErr := d.FS.Stat(d.FoundLogs[tp])
+		twin, twinErr := d.FS.Stat(m.twin(d, tp))
+		if ownErr == nil && twinErr == nil && os.SameFile(own, twin) {
+			delete(d.FoundLogs, tp)
+		}
+	}
 }
 
 func lastSegment(fsys vfs.FS, folder string) (base cluster.Offset, size int64, err error) {

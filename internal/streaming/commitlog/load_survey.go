@@ -25,7 +25,7 @@ type survey struct {
 	entries   []fs.DirEntry
 	segments  []*segment       // those of folder.Segments
 	snapshots []cluster.Offset // ascending
-	orphans   []string         // indexes without a segment
+	orphans   []string         // indexes without a segment, and links to files that are gone
 	replaced  []cluster.Offset // see layout.Segment.Replaced
 
 	list         segmentList // nil: it is missing or damaged
@@ -80,6 +80,9 @@ func (v *survey) readNames() error {
 	v.snapshots = nil
 	v.orphans = nil
 	v.folder.Traces = layout.Traces{}
+	if err := v.leaveOutBrokenLinks(); err != nil {
+		return err
+	}
 	for _, note := range []func(fs.DirEntry) error{v.noteSegment, v.noteOther} {
 		for _, entry := range v.entries { // sorted by name, and so by offset
 			if err := note(entry); err != nil {
@@ -93,6 +96,27 @@ func (v *survey) readNames() error {
 	v.folder.Traces.Placeholder = v.placeholderNote() != ""
 	v.readEpochs()
 	return v.readList()
+}
+
+// leaveOutBrokenLinks counts a file as missing if the target of its link is. Records are not given up like that: their disk may
+// only not be mounted.
+func (v *survey) leaveOutBrokenLinks() error {
+	var whole []fs.DirEntry
+	for _, entry := range v.entries {
+		name, broken := entry.Name(), vfs.CheckLink(entry)
+		_, isAside := parseTruncation(name)
+		hasRecords := strings.HasSuffix(name, logSuffix) || strings.HasSuffix(name, logSuffix+swapSuffix)
+		switch {
+		case broken == nil, isAside:
+			whole = append(whole, entry)
+		case hasRecords, !errors.Is(broken, fs.ErrNotExist):
+			return broken
+		default:
+			v.orphans = append(v.orphans, name)
+		}
+	}
+	v.entries = whole
+	return nil
 }
 
 func (v *survey) noteSegment(entry fs.DirEntry) error {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
@@ -21,17 +22,25 @@ func (l *Log) discardFolder(keepTruncated bool) error {
 	switch uncopied := func(t Truncation) bool { return t.Obstacle != "" && t.Permanent() }; {
 	case !keepTruncated:
 	case slices.ContainsFunc(l.Truncations(), uncopied):
-		stray, err := l.renameToStray()
-		if err == nil {
-			d.Logger.Error(onlyCopyKept, "folder", stray)
-		}
-		return err
+		return l.keepWholeAsStray()
 	default:
-		if err := l.keepTruncatedAsStray(); err != nil {
+		err := l.keepTruncatedAsStray()
+		if errors.Is(err, syscall.EXDEV) { // the folder is a symbolic link to another disk
+			return l.keepWholeAsStray()
+		}
+		if err != nil {
 			return d.Fail(err)
 		}
 	}
 	return d.Discard(l.location.tp, l.location.path(), l.Config().FileDeleteDelayMs)
+}
+
+func (l *Log) keepWholeAsStray() error {
+	stray, err := l.renameToStray()
+	if err == nil {
+		l.location.dir().Logger.Error(onlyCopyKept, "folder", stray)
+	}
+	return err
 }
 
 // renameToStray keeps the whole folder of a log that is shut.
@@ -62,7 +71,9 @@ func (l *Log) keepTruncatedAsStray() error {
 		err := d.FS.Rename(t.Path, kept)
 		if errors.Is(err, fs.ErrNotExist) { // an operator has deleted it
 			err = d.FS.Remove(stray)
-		} else if err == nil {
+		} else if err != nil {
+			err = errors.Join(err, d.FS.Remove(stray))
+		} else {
 			if t.From < t.Committed {
 				d.Logger.Error(onlyCopyKept, "folder", kept)
 			} else {

@@ -2,12 +2,14 @@ package doctor
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/tools/admin"
 )
 
@@ -54,4 +56,25 @@ func (u unreadable) check() (found Findings) {
 		found.add(Warning, "Not everything is checked, because this user may not read "+admin.Some(u)+".", accessRemedy).Kind = Incomplete
 	}
 	return found
+}
+
+// checkBrokenLinks names the symbolic links that lead nowhere, in a data directory and in its folders.
+func checkBrokenLinks(dir string) (found Findings) {
+	folders := []string{dir}
+	for i := 0; i < len(folders); i++ {
+		entries, _ := vfs.OS().List(folders[i]) // findUnreadable names it
+		for _, entry := range entries {
+			path := filepath.Join(folders[i], entry.Name())
+			if i == 0 && entry.IsDir() {
+				folders = append(folders, path)
+			}
+			if broken := vfs.CheckLink(entry); broken == nil || errors.Is(broken, fs.ErrPermission) {
+				continue
+			}
+			target, _ := os.Readlink(path) // it was listed just now
+			found.add(Critical, fmt.Sprintf("%s is a symbolic link to %s, which does not exist.", path, target),
+				"Mount the disk of that file: a server does not start if it needs the file. If the file is lost, delete the link.")
+		}
+	}
+	return found.limited()
 }

@@ -36,7 +36,11 @@ func DiagnoseData(dir string, progress func(done, total int64)) (Findings, error
 	if err != nil && len(denied) > 0 {
 		return nil, fmt.Errorf("this user may not read %s: run doctor as the user of the server", admin.Some(denied))
 	}
-	return append(found, denied.check()...).Sorted(), err
+	links := checkBrokenLinks(dir)
+	if len(links) > 0 && errors.Is(err, os.ErrNotExist) {
+		err = nil
+	}
+	return slices.Concat(links, found, denied.check()).Sorted(), err
 }
 
 // segmentPattern matches the segments of a log directory.

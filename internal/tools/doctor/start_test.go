@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/layout"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/admin"
@@ -109,5 +111,23 @@ func TestAHoleThatAStartWouldFindIsNamed(t *testing.T) {
 	}
 	if got := texts(diagnosed(t, filepath.Dir(folder))); !strings.Contains(got, "lacks the offsets 2 to 3") {
 		t.Errorf("%q", got)
+	}
+}
+
+func TestLinkedSegmentsAreChecked(t *testing.T) {
+	dir, other := t.TempDir(), t.TempDir()
+	folder := filepath.Join(dir, "t-0")
+	writeSegment(t, folder, 3, 5)
+	target, link := writeSegment(t, other, 0, 3), filepath.Join(folder, segmentName(0))
+	must.NoError(t, os.Symlink(target, link))
+	if found := diagnosed(t, dir); len(found) > 0 {
+		t.Errorf("with the target: %s", texts(found))
+	}
+	if plan := previewStarts(dir)(folder).plan; slices.ContainsFunc(plan.Steps, func(s layout.Step) bool { return s.Damaged }) {
+		t.Errorf("a start would find damage: %+v", plan)
+	}
+	must.NoError(t, os.Remove(target))
+	if found := diagnosed(t, dir); len(found) == 0 || !strings.HasPrefix(found[0].Problem, link+" is a symbolic link to "+target) {
+		t.Errorf("without the target: %s", texts(found))
 	}
 }

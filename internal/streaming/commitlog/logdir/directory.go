@@ -50,6 +50,7 @@ type Directory struct {
 
 	CleanShutdown bool                              // the mark was there at start
 	FoundLogs     map[cluster.TopicPartition]string // partition directories found at start, until they are loaded
+	FoundLinks    map[cluster.TopicPartition]bool   // those of them that are symbolic links
 	FoundFutures  []FoundFuture                     // the same
 	LogCount      atomic.Int64                      // hosted logs and futures
 	cordoned      atomic.Bool                       // it gets no new logs
@@ -66,7 +67,7 @@ type Directory struct {
 func openDirectory(config *Config, path string) (*Directory, error) {
 	d := &Directory{
 		Path: path, FS: config.FS, Logger: config.Logger.With("dir", path), onFailure: config.OnFailure, onDamage: config.OnDamagedCheckpoint,
-		FoundLogs: make(map[cluster.TopicPartition]string),
+		FoundLogs: make(map[cluster.TopicPartition]string), FoundLinks: make(map[cluster.TopicPartition]bool),
 	}
 	d.Turns.setLimits()
 	if err := d.make(); err != nil {
@@ -195,7 +196,7 @@ func (d *Directory) forgetAbsentLogs() {
 func (d *Directory) removeEmptiedFolders() error {
 	found := len(d.FoundLogs)
 	for _, tp := range slices.SortedFunc(maps.Keys(d.FoundLogs), cluster.TopicPartition.Compare) {
-		if d.mayHaveFiles(d.FoundLogs[tp]) {
+		if d.FoundLinks[tp] || d.mayHaveFiles(d.FoundLogs[tp]) {
 			continue
 		}
 		if err := d.FS.RemoveAll(d.FoundLogs[tp]); err != nil {
@@ -224,13 +225,21 @@ func (d *Directory) list() error {
 	}
 	d.Remover.fs, d.Remover.logger = d.FS, d.Logger
 	for _, entry := range entries {
-		if !entry.IsDir() {
-			continue
+		if err := vfs.CheckLink(entry); err != nil && isNeeded(entry.Name()) {
+			return err
 		}
 		path := filepath.Join(d.Path, entry.Name())
-		switch tp, kind := parseDirName(entry.Name()); kind {
+		tp, kind := parseDirName(entry.Name())
+		isOperators := kind == dirForeign && vfs.IsLink(entry) // such as a shortcut to the broker's messages
+		if !entry.IsDir() || isOperators {
+			continue
+		}
+		switch kind {
 		case dirPartition:
 			d.FoundLogs[tp] = path
+			if vfs.IsLink(entry) {
+				d.FoundLinks[tp] = true
+			}
 		case dirFuture:
 			d.FoundFutures = append(d.FoundFutures, FoundFuture{tp, path})
 		case dirDelete:

@@ -69,6 +69,12 @@ func parseDirName(name string) (cluster.TopicPartition, dirKind) {
 	return cluster.TopicPartition{Topic: name[:dash], Partition: int32(partition)}, dirPartition
 }
 
+// isNeeded reports whether a start without this entry of a log directory could lack records, or serve deleted ones.
+func isNeeded(name string) bool {
+	_, isPartition := ParsePartition(name)
+	return isPartition || name == metaPropertiesName || name == logStartName || name == highWatermarkName
+}
+
 // ParsePartition returns the partition whose log is in a folder of this name.
 func ParsePartition(name string) (tp cluster.TopicPartition, ok bool) {
 	tp, kind := parseDirName(name)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
+	"path/filepath"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -54,11 +56,25 @@ func (r *Remover) Run(nowMs int64, threads int) {
 	group.SetLimit(threads)
 	for _, path := range due {
 		group.Go(func() error {
-			if err := r.fs.RemoveAll(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := r.remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				r.logger.Warn("cannot delete files", "path", path, "error", err)
 			}
 			return nil
 		})
 	}
 	_ = group.Wait()
+}
+
+// remove deletes a file or a folder. If a folder is a symbolic link, the files in its target go, too, as in Kafka. The target of
+// a linked file stays.
+func (r *Remover) remove(path string) error {
+	if strings.HasSuffix(path, deleteSuffix) {
+		entries, _ := r.fs.List(path) // RemoveAll reports what cannot be read
+		for _, entry := range entries {
+			if err := r.fs.RemoveAll(filepath.Join(path, entry.Name())); err != nil {
+				return err
+			}
+		}
+	}
+	return r.fs.RemoveAll(path)
 }
