@@ -39,7 +39,8 @@ func (s *segment) newBatchReader(limit int64) (*batchReader, func(), error) {
 	return &batchReader{file: file, path: s.log.path, limit: limit, buffer: *buffer}, release, nil
 }
 
-var errLegacyFormat = errors.New("it holds messages of format 0 or 1 that were not converted: " +
+// ErrOldFormat is the cause of an error about an intact message of format 0 or 1.
+var ErrOldFormat = errors.New("it holds messages of format 0 or 1 that were not converted: " +
 	"stop the broker, delete the partition's leader-epoch-checkpoint, and start the broker again; if that does not help, keep the partition on a broker of version 3.x")
 
 func (r *batchReader) corrupt(position int64, cause error) error {
@@ -104,7 +105,7 @@ func (r *batchReader) check(position int64) (header record.Batch, size int64, er
 func (r *batchReader) verify(header record.Batch, position, size int64) error {
 	if magic := header.Magic(); magic != record.CurrentMagic {
 		if r.isOldMessage(position, size) { // a client's data, which must not be cut off
-			return r.corrupt(position, errLegacyFormat)
+			return r.corrupt(position, ErrOldFormat)
 		}
 		return r.corrupt(position, fmt.Errorf("magic %d is unknown", magic))
 	}

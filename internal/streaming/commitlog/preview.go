@@ -43,7 +43,7 @@ func (p *Preview) Plan(name string) (layout.Folder, layout.Plan, error) {
 		return layout.Folder{}, layout.Plan{}, err
 	}
 	plan, err := v.decide(nil)
-	if complete, _ := interruptedReplacement(v.entries); len(complete) > 0 || errors.Is(err, errLegacyFormat) {
+	if complete, _ := interruptedReplacement(v.entries); len(complete) > 0 || errors.Is(err, ErrOldFormat) {
 		return v.folder, layout.Plan{}, ErrNoPreview
 	}
 	return v.folder, plan, err

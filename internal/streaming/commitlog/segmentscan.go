@@ -98,7 +98,7 @@ func readBatches(reader *batchReader, from int64, expected, end cluster.Offset, 
 
 // measureDamage returns the damage that begins at a position, where a check has failed. It ends with nextIntact.
 func (r *batchReader) measureDamage(position int64, failure error, expected, end cluster.Offset) (Damage, error) {
-	if !errors.Is(failure, ErrCorrupt) || errors.Is(failure, errLegacyFormat) {
+	if !errors.Is(failure, ErrCorrupt) || errors.Is(failure, ErrOldFormat) {
 		return Damage{}, failure
 	}
 	damage := Damage{Path: r.path(), From: position, To: r.limit, Cause: cause(failure)}

@@ -88,7 +88,8 @@ func checkKeptAside(dir string) (found Findings) {
 	for _, path := range kept {
 		switch folder := filepath.Base(filepath.Dir(path)); {
 		case strings.HasSuffix(folder, "-stray"):
-			found.add(Note, path+" has records that their partition has lost. Its replica has moved away.", sendAgain+", then delete the folder.").reason = path
+			found.add(Note, path+" has records that their partition has lost. Its replica has moved away.",
+				sendAgain+", then delete the folder. "+dumpRemedy, dumpCommand(path)).reason = path
 		case !strings.HasSuffix(folder, "-delete"):
 			found.add(Note, path+" has records that a start or a truncation has taken out of the log.",
 				sendAgain+", then delete the folder. "+dumpRemedy, dumpCommand(path)).reason = path

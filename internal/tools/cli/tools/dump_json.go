@@ -27,16 +27,24 @@ func dumpCommitted(ctx context.Context, terminal Terminal, files []string) error
 	encoder, undecided := json.NewEncoder(terminal.Out), 0
 	for _, path := range files {
 		partition := partitionOf(path)
-		rest, err := eachBatch(ctx, path, math.MaxInt64, func(b record.Batch, position int64) error {
+		invalid := func(bytes invalidBytes) {
+			if bytes.atEnd {
+				damage = append(damage, fmt.Errorf("%s: the last %d bytes are no whole batch", path, bytes.count))
+			} else {
+				damage = append(damage, fmt.Errorf("%s: %d bytes at position %d are no whole batch", path, bytes.count, bytes.position))
+			}
+		}
+		err := eachBatch(ctx, path, math.MaxInt64, func(b record.Batch, position int64) error {
 			records, err := recordsOf(b, true)
 			if err != nil {
 				damage = append(damage, fmt.Errorf("%s: the batch at position %d is left out: %w", path, position, err))
 			}
 			if b.Transactional() && !b.Control() {
-				of := ends[producerIn{filepath.Dir(path), b.ProducerID()}]
-				if at, _ := slices.BinarySearchFunc(of, transactionEnd{offset: b.BaseOffset()}, byOffset); at == len(of) {
-					undecided, records = undecided+len(records), nil
-				} else if !of[at].committed {
+				committed, known := ends.outcome(filepath.Dir(path), b)
+				if !known {
+					undecided += len(records)
+				}
+				if !committed {
 					records = nil
 				}
 			}
@@ -47,12 +55,9 @@ func dumpCommitted(ctx context.Context, terminal Terminal, files []string) error
 				}
 			}
 			return nil
-		})
+		}, invalid)
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
-		}
-		if rest > 0 {
-			damage = append(damage, fmt.Errorf("%s: the last %d bytes are no whole batch", path, rest))
 		}
 	}
 	if undecided > 0 {
@@ -74,22 +79,46 @@ type transactionEnd struct {
 
 func byOffset(a, b transactionEnd) int { return cmp.Compare(a.offset, b.offset) }
 
-// readTransactionEnds returns the markers of each producer, by their offsets. A damaged one commits nothing.
-func readTransactionEnds(ctx context.Context, files []string) (map[producerIn][]transactionEnd, error) {
-	ends := map[producerIn][]transactionEnd{}
+// transactionEnds has the markers of each producer, by their offsets. A damaged one commits nothing.
+type transactionEnds struct {
+	markers map[producerIn][]transactionEnd
+	// afterInvalid has, by folder, the offsets of the batches that follow invalid bytes. Those may have had any marker.
+	afterInvalid map[string][]cluster.Offset
+}
+
+// outcome returns how the transaction of a batch has ended.
+func (e transactionEnds) outcome(folder string, b record.Batch) (committed, known bool) {
+	markers := e.markers[producerIn{folder, b.ProducerID()}]
+	at, _ := slices.BinarySearchFunc(markers, transactionEnd{offset: b.BaseOffset()}, byOffset)
+	if at == len(markers) {
+		return false, false
+	}
+	hidesEarlier := func(offset cluster.Offset) bool { return b.BaseOffset() < offset && offset <= markers[at].offset }
+	known = !slices.ContainsFunc(e.afterInvalid[folder], hidesEarlier)
+	return known && markers[at].committed, known
+}
+
+func readTransactionEnds(ctx context.Context, files []string) (transactionEnds, error) {
+	ends := transactionEnds{map[producerIn][]transactionEnd{}, map[string][]cluster.Offset{}}
+	followsInvalid := map[string]bool{}
 	for _, path := range slices.Sorted(slices.Values(files)) {
 		if filepath.Ext(path) != ".log" {
-			return nil, usageError("--json reads only segments (*.log), not " + path)
+			return ends, usageError("--json reads only segments (*.log), not " + path)
 		}
-		_, err := eachBatch(ctx, path, math.MaxInt64, func(b record.Batch, _ int64) error {
-			if of := (producerIn{filepath.Dir(path), b.ProducerID()}); b.Control() {
+		folder := filepath.Dir(path)
+		err := eachBatch(ctx, path, math.MaxInt64, func(b record.Batch, _ int64) error {
+			if followsInvalid[folder] {
+				ends.afterInvalid[folder] = append(ends.afterInvalid[folder], b.BaseOffset())
+				followsInvalid[folder] = false
+			}
+			if of := (producerIn{folder, b.ProducerID()}); b.Control() {
 				marker, is, _ := b.Marker()
-				ends[of] = append(ends[of], transactionEnd{b.BaseOffset(), is && marker.Type == record.Commit && b.Check() == nil})
+				ends.markers[of] = append(ends.markers[of], transactionEnd{b.BaseOffset(), is && marker.Type == record.Commit && b.Check() == nil})
 			}
 			return nil
-		})
+		}, func(invalidBytes) { followsInvalid[folder] = true })
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
+			return ends, fmt.Errorf("%s: %w", path, err)
 		}
 	}
 	return ends, nil

@@ -4,7 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/platform/javatext"
+	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/record"
 )
 
@@ -106,7 +107,14 @@ func baseOffsetOf(path string) int64 {
 
 func dumpSegment(ctx context.Context, out io.Writer, path string, args *arguments) error {
 	fmt.Fprintln(out, "Log starting offset:", baseOffsetOf(path))
-	rest, err := eachBatch(ctx, path, args.number("max-bytes", math.MaxInt64), func(b record.Batch, position int64) error {
+	invalid := func(bytes invalidBytes) {
+		if !bytes.atEnd {
+			fmt.Fprintf(out, "Found %d invalid bytes at position %d of %s\n", bytes.count, bytes.position, filepath.Base(path))
+		} else if !args.has("max-bytes") {
+			fmt.Fprintf(out, "Found %d invalid bytes at the end of %s\n", bytes.count, filepath.Base(path))
+		}
+	}
+	return eachBatch(ctx, path, args.number("max-bytes", math.MaxInt64), func(b record.Batch, position int64) error {
 		horizon := "OptionalLong.empty"
 		if at, has := b.DeleteHorizon(); has {
 			horizon = fmt.Sprintf("OptionalLong[%d]", at)
@@ -131,11 +139,7 @@ func dumpSegment(ctx context.Context, out io.Writer, path string, args *argument
 			fmt.Fprintln(out, "| The rest of this batch cannot be read.")
 		}
 		return nil
-	})
-	if rest > 0 && !args.has("max-bytes") {
-		fmt.Fprintf(out, "Found %d invalid bytes at the end of %s\n", rest, filepath.Base(path))
-	}
-	return err
+	}, invalid)
 }
 
 func dumpRecord(out io.Writer, b record.Batch, one *kgo.Record, args *arguments) {
@@ -179,44 +183,45 @@ func dumpRecord(out io.Writer, b record.Batch, one *kgo.Record, args *arguments)
 	fmt.Fprintln(out, strings.Join(parts, " "))
 }
 
-// eachBatch visits the batches in the first bytes of a segment. It returns how many bytes follow the last whole one.
-func eachBatch(ctx context.Context, path string, limit int64, visit func(b record.Batch, position int64) error) (rest int64, err error) {
+// eachBatch visits the batches in the first bytes of a segment. It calls invalid for the bytes between and after them that are none.
+func eachBatch(ctx context.Context, path string, limit int64, visit func(b record.Batch, position int64) error, invalid func(invalidBytes)) error {
 	file, err := os.Open(path)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return 0, err
+		return err
 	}
-	in, end := bufio.NewReaderSize(file, 64<<10), min(info.Size(), limit)
-	for rest = end; rest > magicAt; {
-		header, err := in.Peek(magicAt + 1)
-		if err != nil {
-			return 0, err
+	end := min(info.Size(), limit)
+	in := bufio.NewReaderSize(file, 64<<10)
+	for stretch, err := range commitlog.Stretches(path, file, end) {
+		size := stretch.To - stretch.From
+		switch {
+		case errors.Is(err, commitlog.ErrOldFormat):
+			return fmt.Errorf("position %d is damaged, or has a format from before Kafka 0.11, which needs Apache's tool", stretch.From)
+		case err != nil:
+		case stretch.IsBatch:
+			batch := make(record.Batch, size)
+			if _, err = io.ReadFull(in, batch); err == nil {
+				err = visit(batch, stretch.From)
+			}
+		default:
+			invalid(invalidBytes{position: stretch.From, count: size, atEnd: stretch.To == end})
+			_, err = in.Discard(int(size))
 		}
-		size := record.LengthOverhead + int64(binary.BigEndian.Uint32(header[8:]))
-		if size > magicAt && size <= rest && header[magicAt] < record.CurrentMagic {
-			return 0, fmt.Errorf("position %d is damaged, or has a format from before Kafka 0.11, which needs Apache's tool", end-rest)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
 		}
-		if size < record.HeaderSize || size > rest {
-			break
-		}
-		batch := make(record.Batch, size)
-		if _, err := io.ReadFull(in, batch); err != nil {
-			return 0, err
-		}
-		if err := cmp.Or(visit(batch, end-rest), ctx.Err()); err != nil {
-			return 0, err
-		}
-		rest -= size
 	}
-	return rest, nil
+	return nil
 }
 
-// magicAt is where every format has its number.
-const magicAt = 16
+type invalidBytes struct {
+	position, count int64
+	atEnd           bool
+}
 
 func recordsOf(b record.Batch, checked bool) ([]*kgo.Record, error) {
 	read, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, DisableCRCValidation: !checked},

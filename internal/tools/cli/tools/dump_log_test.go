@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,6 +51,59 @@ func TestDumpOfKeptRecords(t *testing.T) {
 		status := dumpLogTool().Run(t.Context(), []string{flag, "--files", folder}, Terminal{Out: &out, Err: &warnings})
 		if got := out.String() + warnings.String(); !regexp.MustCompile(want).MatchString(got) || (status != 0) != (flag == "--json") {
 			t.Errorf("%s: status %d\n%s", flag, status, got)
+		}
+	}
+}
+
+// A start keeps the end of a segment aside from its damage on.
+func TestDumpContinuesAfterDamage(t *testing.T) {
+	next := cluster.Offset(0)
+	numbered := func(b record.Batch) []byte {
+		b.SetBaseOffset(next)
+		next++
+		return b
+	}
+	batch := func(value string, producer int64) []byte {
+		options := record.DefaultOptions()
+		options.ProducerID, options.Transactional = producer, producer >= 0
+		builder := record.NewBuilder(options)
+		builder.Append(5, nil, []byte(value))
+		built, err := builder.Build()
+		must.NoError(t, err)
+		return numbered(built)
+	}
+	commit := func() []byte { return numbered(record.BuildMarker(record.Marker{Type: record.Commit}, 1, 0, 0, 5)) }
+	zeros := make([]byte, 4096)
+	longer, backup := batch("longer", -1), batch(string(batch("foreign", -1)), -1)
+	longer[10] ^= 1
+	backup[len(backup)-1] ^= 1
+	for name, test := range map[string]struct {
+		data []byte
+		want string
+	}{
+		"zeros first":          {slices.Concat(zeros, batch("a", -1), batch("b", -1)), "ab"},
+		"a torn batch first":   {slices.Concat(batch("torn", -1)[:65], zeros, batch("a", -1), zeros[:7], batch("b", -1)), "ab"},
+		"a wrong length":       {slices.Concat(longer, batch("a", -1), batch("b", -1), zeros), "ab"},
+		"a batch in a value":   {slices.Concat(backup, batch("a", -1), backup[:len(backup)-1]), "a"},
+		"a marker may be lost": {slices.Concat(batch("aborted", 1), zeros, batch("a", -1), commit(), batch("b", 1), commit()), "ab"},
+	} {
+		path := filepath.Join(t.TempDir(), "00000000000000000000.log")
+		must.NoError(t, os.WriteFile(path, test.data, 0o600))
+		var out, warnings strings.Builder
+		status := dumpLogTool().Run(t.Context(), []string{"--json", "--files", path}, Terminal{Out: &out, Err: &warnings})
+		got := ""
+		for line := range strings.Lines(out.String()) {
+			one, err := parseRecord(line)
+			must.NoError(t, err)
+			got += string(one.Value)
+		}
+		if got != test.want || status == 0 {
+			t.Errorf("%s: the values are %q, with status %d and %s", name, got, status, warnings.String())
+		}
+		out.Reset()
+		dumpLogTool().Run(t.Context(), []string{"--print-data-log", "--files", path}, Terminal{Out: &out, Err: &out})
+		if !regexp.MustCompile(`(?s)(invalid bytes at position|isvalid: false).*payload: a\n`).MatchString(out.String()) {
+			t.Errorf("%s:\n%s", name, out.String())
 		}
 	}
 }
