@@ -247,6 +247,7 @@ func (m *Manager) RunRetention() {
 
 func (k *keeper) runRetention() {
 	nowMs := k.m.expiryMs()
+	deleteDoubtfulStrays(k.dir, nowMs)
 	for l := range k.logs {
 		writes := k.dir.Background.Begin()
 		turn := upkeepTurn(k.dir)

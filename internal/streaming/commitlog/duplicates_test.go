@@ -62,3 +62,26 @@ func TestTruncatedRecordsOutliveTheirReplica(t *testing.T) {
 		}
 	}
 }
+
+func TestADoubtfulCopyOutlivesItsReplicaOnlyForItsWeek(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		disk, _ := withUnwrittenPage(t) // the start keeps records aside
+		now := newClock(someTime)
+		m := steppedCleaner(t, disk, now)
+		l := m.Get(testPartition)
+		must.NoError(t, errors.Join(l.BeforeTruncation(2, 5, 0), l.TruncateTo(2), m.DeleteReplica(testPartition)))
+		if restart {
+			disk = disk.Clone()
+			m = steppedCleaner(t, disk, now)
+		}
+		for _, want := range []int{2, 1, 1} {
+			now.Add(4 * dayMs)
+			m.RunRetention()
+			m.Background()
+			d := m.Directories().All()[0]
+			if left := slices.Collect(straysIn(d)); len(left) != want || len(m.Strays(testDir)) != 1 {
+				t.Errorf("restart %t, after %d days: %+v", restart, (now.Load()-someTime)/dayMs, left)
+			}
+		}
+	}
+}

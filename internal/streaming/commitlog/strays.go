@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"iter"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -13,7 +14,7 @@ import (
 )
 
 // A folder that ends with -stray has records that are not part of a log, and may be nowhere else. Neither kind of
-// broker serves or deletes it.
+// broker serves or deletes it, with one exception: a folder of truncated records keeps the life that it had in its log.
 
 // discardFolder renames the folder of a log that is shut for deletion. With keepTruncated, committed records that
 // the leader lacks stay: their copies, or the whole folder if a copy could not be made.
@@ -79,6 +80,7 @@ func (l *Log) keepTruncatedAsStray() error {
 			} else {
 				d.Logger.Warn("a deleted replica had truncated records that may have been committed; they are kept", "folder", kept)
 			}
+			d.HasStrays.Store(true)
 			err = errors.Join(d.FS.SyncDir(stray), d.FS.SyncDir(d.Path))
 		}
 		if err != nil {
@@ -94,18 +96,61 @@ func (m *Manager) Strays(dir string) (strays []cluster.Stray) {
 	if d == nil {
 		return nil
 	}
-	folders, _ := d.FS.List(d.Path)
-	for _, folder := range folders {
-		tp, ok := logdir.ParseStray(folder.Name())
-		if !ok {
-			continue
-		}
-		entries, _ := d.FS.List(filepath.Join(d.Path, folder.Name()))
-		for _, entry := range entries {
-			if t, ok := parseTruncation(filepath.Join(d.Path, folder.Name(), entry.Name())); ok && t.Permanent() {
-				strays = append(strays, cluster.Stray{Topic: tp.Topic, Partition: tp.Partition, Path: t.Path})
+	for stray := range straysIn(d) {
+		for _, t := range stray.truncations {
+			if t.Permanent() {
+				strays = append(strays, cluster.Stray{Topic: stray.tp.Topic, Partition: stray.tp.Partition, Path: t.Path})
 			}
 		}
 	}
 	return strays
+}
+
+// strayFolder is a folder that ends with -stray.
+type strayFolder struct {
+	path        string
+	tp          cluster.TopicPartition
+	entries     int
+	truncations []Truncation // those of its entries that are one
+}
+
+// straysIn yields the stray folders of a directory, as far as it can be read.
+func straysIn(d *logdir.Directory) iter.Seq[strayFolder] {
+	return func(yield func(strayFolder) bool) {
+		folders, _ := d.FS.List(d.Path)
+		for _, folder := range folders {
+			tp, ok := logdir.ParseStray(folder.Name())
+			if !ok {
+				continue
+			}
+			stray := strayFolder{path: filepath.Join(d.Path, folder.Name()), tp: tp}
+			entries, _ := d.FS.List(stray.path)
+			stray.entries = len(entries)
+			for _, entry := range entries {
+				if t, ok := parseTruncation(filepath.Join(stray.path, entry.Name())); ok {
+					stray.truncations = append(stray.truncations, t)
+				}
+			}
+			if !yield(stray) {
+				return
+			}
+		}
+	}
+}
+
+// deleteDoubtfulStrays is deleteDoubtfulCopies for those that keepTruncatedAsStray has taken out of their logs.
+func deleteDoubtfulStrays(d *logdir.Directory, nowMs int64) {
+	if !d.HasStrays.Swap(false) {
+		return
+	}
+	for stray := range straysIn(d) {
+		onlyACopy := stray.entries == 1 && len(stray.truncations) == 1
+		switch {
+		case !onlyACopy || stray.truncations[0].Permanent():
+		case stray.truncations[0].isOld(nowMs):
+			d.Remover.Schedule(stray.path, 0)
+		default:
+			d.HasStrays.Store(true)
+		}
+	}
 }

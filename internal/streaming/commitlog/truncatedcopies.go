@@ -44,6 +44,8 @@ type Truncation struct {
 // Permanent reports whether the records need a copy that only an operator deletes.
 func (t Truncation) Permanent() bool { return t.From < t.Committed || t.Unproven }
 
+func (t Truncation) isOld(nowMs int64) bool { return nowMs-t.TimeMs >= doubtfulCopyLife.Milliseconds() }
+
 const (
 	truncationFormat = "truncated-%d-%d-%d-%d"
 	unprovenSuffix   = "-unproven"
@@ -112,7 +114,7 @@ func (l *Log) deleteDoubtfulCopies(nowMs int64) error {
 		if t.GivenUp {
 			path, needed = l.location.filePath(lossName(t)), t.End > l.StartOffset()
 		}
-		if path == "" || needed || nowMs-t.TimeMs < doubtfulCopyLife.Milliseconds() {
+		if path == "" || needed || !t.isOld(nowMs) {
 			continue
 		}
 		l.maintenance.Lock() // after a deletion of the log, the path may be another log's

@@ -48,6 +48,9 @@ type Directory struct {
 	// HighWatermarkMoved is set if that of any log has, since the last periodic checkpoint.
 	HighWatermarkMoved atomic.Bool
 
+	// HasStrays is set if a folder that ends with StraySuffix may be due for deletion, now or later.
+	HasStrays atomic.Bool
+
 	CleanShutdown bool                              // the mark was there at start
 	FoundLogs     map[cluster.TopicPartition]string // partition directories found at start, until they are loaded
 	FoundLinks    map[cluster.TopicPartition]bool   // those of them that are symbolic links
@@ -246,6 +249,7 @@ func (d *Directory) list() error {
 			d.Remover.Schedule(path, 0)
 		case dirOther:
 			if strings.HasSuffix(entry.Name(), StraySuffix) {
+				d.HasStrays.Store(true)
 				d.Logger.Warn("a folder has records that are not part of a log; delete it when you no longer need them", "path", path)
 			} else if entry.Name() != clusterMetadataDirName { // in a container, the data of the ensemble's member
 				d.Logger.Warn("ignoring a directory of an unsupported feature", "path", path)
