@@ -98,7 +98,8 @@ func sampleOfFolders(t *testing.T) (sample []partition) {
 	for _, stopped := range folders.All(t) {
 		for _, c := range stopped.Cases() {
 			losesCheckpoints := c.Has(folders.Moved, folders.CheckpointsGone, folders.CheckpointsOld)
-			if !apacheStarts(c) || len(c.Mishaps) == 2 && !(losesCheckpoints && c.Harms(".log")) {
+			onlyInMemory := c.Has(folders.Linked, folders.Dangling, folders.NearlyFull, folders.Full) // writeFolders copies content
+			if onlyInMemory || c.Start() > 0 || !apacheStarts(c) || len(c.Mishaps) == 2 && !(losesCheckpoints && c.Harms(".log")) {
 				continue
 			}
 			seen[len(c.Mishaps)]++

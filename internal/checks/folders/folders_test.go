@@ -2,9 +2,11 @@ package folders
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"io/fs"
 	"maps"
 	"path"
 	"runtime/debug"
@@ -26,8 +28,10 @@ const sampleStep = 101
 // TestEveryFolder starts with each case, and checks the three rules of a start:
 //
 //  1. Checkpoints, marks and hints only spare work: the same records are served without them.
-//  2. A start removes only a torn end. It keeps aside whatever else it takes out.
+//  2. A start removes only a torn end, and deleted records. It keeps aside whatever else it takes out.
 //  3. An intact batch is served. That is at least what Apache's broker serves.
+//
+// After the start, retention deletes no batch before its time.
 //
 // Without UNDERSTUDY_TEST=all, it plays the single mishaps and a fixed sample of the pairs.
 func TestEveryFolder(t *testing.T) {
@@ -41,7 +45,8 @@ func TestEveryFolder(t *testing.T) {
 					e.play(c)
 				}
 			}
-			t.Logf("%d folders, %d crashes of their starts; kept aside: %d only in a second copy", e.folders, e.crashes, e.onlyInTheCopy)
+			t.Logf("%d folders, %d crashes of their starts, %d refused; kept aside: %d only in a second copy",
+				e.folders, e.crashes, e.refused, e.onlyInTheCopy)
 			for _, rule := range slices.Sorted(maps.Keys(e.broken)) {
 				t.Errorf("%d folders: %s", e.broken[rule], rule)
 			}
@@ -51,11 +56,11 @@ func TestEveryFolder(t *testing.T) {
 
 // enumeration plays the cases of one log.
 type enumeration struct {
-	t                *testing.T
-	folders, crashes int
-	onlyInTheCopy    int               // folders with an intact batch that is kept aside, and not served
-	broken           map[string]int    // how many folders break each rule
-	served           map[uint64]string // what a start serves, by the hash of the files
+	t                         *testing.T
+	folders, crashes, refused int
+	onlyInTheCopy             int               // folders with an intact batch that is kept aside, and not served
+	broken                    map[string]int    // how many folders break each rule
+	served                    map[uint64]string // what a start serves, by the hash of the files
 }
 
 func (e *enumeration) fail(c Case, rule, format string, args ...any) {
@@ -91,11 +96,17 @@ func (e *enumeration) play(c Case) {
 		return nil
 	}))
 	starting = false
+	if err == nil {
+		defer func() { _ = m.Close(false) }()
+	}
 	if err != nil || m.Get(Partition) == nil {
-		e.fail(c, "the start fails", "%v", err)
+		e.checkRefusal(c, before, disk, err)
 		return
 	}
-	defer func() { _ = m.Close(false) }()
+	if lacksATarget(c, e.t) {
+		e.fail(c, "a start gives up what a link leads to", "%v", Files(disk, c.Folder()))
+		return
+	}
 	noteCrashes()
 	l := m.Get(Partition)
 	got, err := consume(l)
@@ -109,9 +120,100 @@ func (e *enumeration) play(c Case) {
 	}
 	e.checkServed(c, before, l, got)
 	e.checkLossIsKnown(c, l, got)
+	makeRoom(disk)
+	for _, d := range m.Directories().All() {
+		d.MeasureSpace()
+	}
 	e.checkTransactions(c, l, got)
 	e.checkCrashes(c, before, crashes, got)
+	e.checkDeleted(c, disk, l, got)
+	e.checkRetention(c, disk.Clone(), got)
 	e.checkAppend(c, disk, l, got)
+}
+
+// makeRoom undoes Full and NearlyFull.
+func makeRoom(disk *vfs.Mem) {
+	disk.Fill(Dir, -1)
+	disk.Fill(NewDir, -1)
+}
+
+// checkRefusal allows a start to refuse a log only for a link that leads nowhere, or if neither the disk nor its reserve has room
+// for what goes aside, or for a transaction index. It must not have deleted anything.
+// err is nil if only one of two log directories is offline.
+func (e *enumeration) checkRefusal(c Case, before []byte, disk *vfs.Mem, err error) {
+	e.refused++
+	needsRoom := c.Has(Full) && (err == nil || strings.Contains(err.Error(), "aside") || strings.Contains(err.Error(), ".txnindex"))
+	if !needsRoom && !lacksATarget(c, e.t) {
+		e.fail(c, "the start fails", "%v", err)
+	} else if !bytes.Equal(Segments(disk, c.Folder()), before) {
+		e.fail(c, "a start that fails has changed segments", "%v", err)
+	}
+}
+
+// lacksATarget reports whether a link that leads nowhere has the place of records, or of the offsets that delete some.
+func lacksATarget(c Case, t *testing.T) bool {
+	if !c.Has(Dangling) {
+		return false
+	}
+	disk := c.Disk(t)
+	inFolder, _ := disk.List(c.Folder()) // it can be such a link
+	inDir, err := disk.List(path.Dir(c.Folder()))
+	must.NoError(t, err)
+	return slices.ContainsFunc(slices.Concat(inFolder, inDir), func(entry fs.DirEntry) bool {
+		needed := strings.HasSuffix(entry.Name(), ".log") || slices.Contains([]string{Partition.String(), Starts, HighWatermarks}, entry.Name())
+		return needed && vfs.CheckLink(entry) != nil
+	})
+}
+
+// checkDeleted requires that deleted records are neither served nor kept aside, as long as the checkpoints say so.
+func (e *enumeration) checkDeleted(c Case, disk *vfs.Mem, l *commitlog.Log, got []record.Batch) {
+	informed := !c.Has(Moved, CheckpointsGone, CheckpointsOld) && !c.Harms(Starts, HighWatermarks)
+	if c.Start() == 0 || !informed {
+		return
+	}
+	var aside []byte
+	for _, folder := range l.Truncations() {
+		aside = append(aside, Segments(disk, folder.Path)...)
+	}
+	for _, batch := range c.Written {
+		if batch.NextOffset() <= c.Start() && (has(got, batch) || bytes.Contains(aside, batch)) {
+			e.fail(c, "a deleted batch is back", "offset %d; served %v, aside %v", batch.BaseOffset(), Offsets(got), l.Truncations())
+			return
+		}
+	}
+}
+
+// checkRetention starts again, and lowers the retention step by step, each time to the age of a served batch.
+func (e *enumeration) checkRetention(c Case, disk *vfs.Mem, got []record.Batch) {
+	m, err := c.Open(disk)
+	must.NoError(e.t, err)
+	defer func() { _ = m.Close(false) }()
+	l, config := m.Get(Partition), c.Config()
+	l.SetHighWatermark(l.EndOffset())
+	if c.Kind == Tiered && c.Harms(".log") { // readers get the store's copy of everything before a hole
+		return
+	}
+	retain := func(fromMs int64) {
+		config.Delete = true
+		config.RetentionMs = nowMs - fromMs
+		config.LocalRetentionMs = config.RetentionMs
+		config.LocalRetentionBytes = -1
+		l.SetConfig(config)
+		m.RunRetention()
+		must.NoError(e.t, l.DropCopied(l.EndOffset(), l.EpochForOffset(l.EndOffset()-1)))
+	}
+	byAge := slices.SortedFunc(slices.Values(got), func(a, b record.Batch) int { return cmp.Compare(a.MaxTimestamp(), b.MaxTimestamp()) })
+	for i, oldest := range byAge {
+		retain(oldest.MaxTimestamp())
+		if slices.ContainsFunc(byAge[i:], func(b record.Batch) bool { return b.NextOffset() <= l.LocalStartOffset() }) {
+			e.fail(c, "retention deletes a young batch", "it keeps offset %d, and deletes those below %d", oldest.BaseOffset(), l.LocalStartOffset())
+			return
+		}
+	}
+	retain(nowMs)
+	if len(got) > 0 && !c.Harms(".log") && l.LocalStartOffset() < c.Bases[len(c.Bases)-1] {
+		e.fail(c, "retention keeps old batches", "from offset %d on", l.LocalStartOffset())
+	}
 }
 
 // isOfTheLog reports whether a path is in the partition's directory, and not the directory's identity or reserve.
@@ -142,6 +244,7 @@ func hashFolder(hash *maphash.Hash, disk *vfs.Mem, folder string) {
 		case !strings.HasSuffix(name, "checkpoint.tmp") && !strings.HasPrefix(name, "meta.properties") && name != ".reserve":
 			data, _ := vfs.ReadFile(disk, folder+"/"+name)
 			hash.WriteString(name)
+			maphash.WriteComparable(hash, entry.Type())
 			maphash.WriteComparable(hash, len(data))
 			hash.Write(data)
 		}
@@ -189,6 +292,9 @@ func deleted(c Case, before []byte, disk vfs.FS, l *commitlog.Log) (offsets []cl
 		after = append(after, Segments(disk, aside.Path)...)
 	}
 	for _, batch := range c.Written {
+		if batch.NextOffset() <= c.Start() {
+			continue
+		}
 		if covered := batch[checksumAt:]; bytes.Contains(before, covered) && !bytes.Contains(after, covered) {
 			offsets = append(offsets, batch.BaseOffset())
 		}
@@ -205,12 +311,12 @@ func (e *enumeration) checkServed(c Case, before []byte, l *commitlog.Log, got [
 			return
 		}
 	}
-	if l.StartOffset() != 0 && !c.Harms(".log") {
+	if start := l.StartOffset(); start != 0 && start != c.Start() && !c.Harms(".log") {
 		e.fail(c, "the log start has moved", "to %d", l.StartOffset())
 	}
 	for _, batch := range c.Kept {
 		switch {
-		case !bytes.Contains(before, batch) || has(got, batch):
+		case !bytes.Contains(before, batch), has(got, batch), batch.NextOffset() <= min(c.Start(), l.StartOffset()):
 		case isOnlyInTheCopy(c, e.t, batch) && slices.ContainsFunc(l.Damages(), func(d commitlog.Damage) bool { return within(batch, d.First, d.Next) }):
 			e.onlyInTheCopy++
 			return
@@ -234,7 +340,9 @@ func within(batch record.Batch, first, next cluster.Offset) bool {
 
 // checkLossIsKnown requires that a log knows if it lacks committed records, as long as it has the files that say so.
 func (e *enumeration) checkLossIsKnown(c Case, l *commitlog.Log, got []record.Batch) {
-	lacks := slices.ContainsFunc(c.Kept, func(b record.Batch) bool { return b.BaseOffset() < c.Flushed && !has(got, b) })
+	lacks := slices.ContainsFunc(c.Kept, func(b record.Batch) bool {
+		return c.Start() < b.NextOffset() && b.BaseOffset() < c.Flushed && !has(got, b)
+	})
 	informed := !c.Has(Moved, CheckpointsGone, CheckpointsOld) && !c.Harms("segment-list.deleted", HighWatermarks, RecoveryPoints)
 	// The list lacks the last segment. If a second copy has its end, its lost beginning looks like a cleaner's gap.
 	if c.Kind == Compacted && c.Has(Overlapping) && c.Harms(SegmentName(c.Bases[len(c.Bases)-1])) {
@@ -243,7 +351,7 @@ func (e *enumeration) checkLossIsKnown(c Case, l *commitlog.Log, got []record.Ba
 	switch {
 	case lacks && informed && !l.LostTail():
 		e.fail(c, "a loss goes unnoticed", "served %v", Offsets(got))
-	case !c.Harms(".log", HighWatermarks) && !hasDoubtfulGaps(c) && l.LostTail():
+	case !c.Harms(".log", HighWatermarks) && !c.Has(PurgedBeyond) && !hasDoubtfulGaps(c) && l.LostTail():
 		e.fail(c, "a whole log counts as damaged", "%v", l.Damages())
 	}
 }

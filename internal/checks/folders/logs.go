@@ -55,6 +55,7 @@ var Checkpoints = []string{RecoveryPoints, Starts, HighWatermarks, Cleaned}
 const (
 	batchesPerSegment = 6
 	beginningMs       = 1_700_000_000_000
+	nowMs             = beginningMs + 1000
 )
 
 // Stopped is a log whose broker is down.
@@ -109,7 +110,7 @@ func (s *Stopped) Open(disk vfs.FS) (*commitlog.Manager, error) {
 		Periods: commitlog.Periods{
 			RetentionCheck: time.Hour, Checkpoint: time.Hour, HighWatermark: time.Hour, ProducerExpiration: time.Hour, ProducerExpirationCheck: time.Hour,
 		},
-		Now:    func() time.Time { return time.UnixMilli(beginningMs + 1000) },
+		Now:    func() time.Time { return time.UnixMilli(nowMs) },
 		Tiered: func(string) bool { return s.Kind == Tiered },
 	})
 	if err != nil {
@@ -203,6 +204,9 @@ func (w *writer) appendUpTo(count int) {
 func (w *writer) next(i int) (record.Batch, commitlog.Origin) {
 	const producer = 7
 	timestamp := beginningMs + 10*int64(i)
+	if w.Kind == Plain && i%batchesPerSegment >= 4 { // the youngest batch of a segment is not at its end
+		timestamp -= 60
+	}
 	if w.Kind == Transactional && i%4 == 1 && i > 1 {
 		marker := record.Marker{Type: record.Commit}
 		if i%8 == 1 {

@@ -1,6 +1,7 @@
 package folders
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -24,6 +25,13 @@ const (
 	Cut     Harm = "cut"
 	Padded  Harm = "padded"
 	Flipped Harm = "flipped"
+	// Linked is no harm: a symbolic link leads to the file, or to the partition's folder, on another disk.
+	Linked   Harm = "linked"
+	Dangling Harm = "linked to a disk that is not mounted"
+
+	// Only for time indexes.
+	LastEntryLost Harm = "without its last entry"
+	OneEntryLeft  Harm = "with only its first entry"
 
 	// Only for segments.
 	Emptied       Harm = "emptied"
@@ -36,7 +44,20 @@ const (
 	CheckpointsGone Harm = "checkpoints gone"
 	CheckpointsOld  Harm = "checkpoints old"
 	Moved           Harm = "moved" // to the new log directory
+
+	// DeleteRecords has moved the log start, and no segment is deleted yet.
+	PurgedPartly Harm = "purged into the second segment"
+	PurgedWholly Harm = "purged"
+	PurgedBeyond Harm = "purged with a record that a power loss has taken"
+
+	NearlyFull Harm = "room for two batches"
+	Full       Harm = "no room"
 )
+
+// otherDisk has the targets of links.
+const otherDisk = "/other"
+
+const volumeBytes = 1 << 20
 
 // Mishap is one thing that happens to a folder, or to its log directory.
 type Mishap struct {
@@ -80,11 +101,24 @@ func (c Case) Has(harms ...Harm) bool {
 	return slices.ContainsFunc(c.Mishaps, func(m Mishap) bool { return slices.Contains(harms, m.Harm) })
 }
 
-// Harms reports whether a mishap concerns a file whose name has one of the endings.
+// Harms reports whether a mishap harms a file whose name has one of the endings.
 func (c Case) Harms(endings ...string) bool {
 	return slices.ContainsFunc(c.Mishaps, func(m Mishap) bool {
-		return slices.ContainsFunc(endings, func(ending string) bool { return strings.HasSuffix(m.File, ending) })
+		return m.Harm != Linked && slices.ContainsFunc(endings, func(ending string) bool { return strings.HasSuffix(m.File, ending) })
 	})
+}
+
+// Start returns the log start that DeleteRecords has asked for, or 0.
+func (c Case) Start() (start cluster.Offset) {
+	for _, m := range c.Mishaps {
+		start = max(start, c.startAfter(m.Harm))
+	}
+	return start
+}
+
+func (s *Stopped) startAfter(harm Harm) cluster.Offset {
+	end := s.Written[len(s.Written)-1].NextOffset()
+	return map[Harm]cluster.Offset{PurgedPartly: s.Bases[1] + 3, PurgedWholly: end, PurgedBeyond: end + 1}[harm]
 }
 
 // Folder returns the path of the partition's folder.
@@ -103,8 +137,10 @@ func (c Case) Disk(t testing.TB) *vfs.Mem {
 			must.NoError(t, err)
 		}
 	}
-	for _, folder := range []string{"/", Dir, path.Dir(c.Folder()), c.Folder()} {
-		must.NoError(t, disk.SyncDir(folder))
+	for _, folder := range []string{"/", otherDisk, Dir, path.Dir(c.Folder()), c.Folder()} {
+		if err := disk.SyncDir(folder); !errors.Is(err, fs.ErrNotExist) {
+			must.NoError(t, err)
+		}
 	}
 	return disk
 }
@@ -112,6 +148,7 @@ func (c Case) Disk(t testing.TB) *vfs.Mem {
 // mishaps lists them in the order in which two of them happen.
 func (s *Stopped) mishaps() (all []Mishap) {
 	folder := path.Join(Dir, Partition.String())
+	all = append(all, s.purge(PurgedPartly), s.purge(PurgedWholly), s.purge(PurgedBeyond))
 	all = append(all, s.secondCopies(folder)...)
 	all = append(all, Mishap{Harm: CheckpointsOld, happen: s.restoreCheckpoints}, Mishap{Harm: CheckpointsGone, happen: removeCheckpoints})
 	for _, dir := range []string{folder, Dir} {
@@ -121,9 +158,54 @@ func (s *Stopped) mishaps() (all []Mishap) {
 			}
 		}
 	}
-	return append(all, Mishap{Harm: Moved, happen: func(disk *vfs.Mem) error {
+	all = append(all, linksOf(folder)...)
+	all = append(all, Mishap{Harm: Moved, happen: func(disk *vfs.Mem) error {
 		return errors.Join(disk.MkdirAll(NewDir), disk.Rename(folder, path.Join(NewDir, Partition.String())))
 	}})
+	return append(all, fill(NearlyFull, 2*int64(len(s.Written[0]))), fill(Full, 0))
+}
+
+// purge writes the checkpoints as DeleteRecords does.
+func (s *Stopped) purge(harm Harm) Mishap {
+	start := s.startAfter(harm)
+	write := func(disk *vfs.Mem, name string, offset cluster.Offset) error {
+		return vfs.WriteFile(disk, path.Join(Dir, name), fmt.Appendf(nil, "0\n1\n%s 0 %d\n", Partition.Topic, offset), true)
+	}
+	return Mishap{Harm: harm, happen: func(disk *vfs.Mem) error {
+		return errors.Join(write(disk, HighWatermarks, max(s.Flushed, start)), write(disk, Starts, start))
+	}}
+}
+
+// linksOf returns the mishaps that put a relative link in the place of a file or a folder.
+func linksOf(file string) []Mishap {
+	name := path.Base(file)
+	link := func(disk *vfs.Mem, movedTo string) error {
+		if err := errors.Join(disk.MkdirAll(otherDisk), disk.Rename(file, path.Join(otherDisk, movedTo))); err != nil {
+			return err
+		}
+		up := strings.Repeat("../", strings.Count(file, "/")-1)
+		return disk.Symlink(path.Join(up, otherDisk[1:], name), file)
+	}
+	return []Mishap{
+		{Dangling, name, func(disk *vfs.Mem) error { return link(disk, "unmounted") }},
+		{Linked, name, func(disk *vfs.Mem) error {
+			if _, err := disk.Stat(file); err != nil { // it is a link already
+				return err
+			}
+			return link(disk, name)
+		}},
+	}
+}
+
+// fill has another program fill the log directories.
+func fill(harm Harm, leave int64) Mishap {
+	return Mishap{Harm: harm, happen: func(disk *vfs.Mem) error {
+		for _, dir := range []string{Dir, NewDir} {
+			disk.SetCapacity(dir, volumeBytes)
+			disk.Fill(dir, leave)
+		}
+		return nil
+	}}
 }
 
 // change is a Harm to the content of a file that is not empty.
@@ -146,12 +228,22 @@ var changesOfSegments = []change{
 	{FlippedEnd, func(data []byte) []byte { return flip(data, lastBatch(data)+record.HeaderSize+5) }},
 }
 
+const timeEntrySize = 12
+
+var changesOfTimeIndexes = []change{
+	{LastEntryLost, func(data []byte) []byte { return data[:max(len(data)-timeEntrySize, 0)] }},
+	{OneEntryLeft, func(data []byte) []byte { return data[:min(len(data), timeEntrySize)] }},
+}
+
 func mishapsOf(dir, name string) []Mishap {
 	file := path.Join(dir, name)
 	mishaps := []Mishap{{Missing, name, func(disk *vfs.Mem) error { return disk.Remove(file) }}}
 	changes := changesOfFiles
 	if strings.HasSuffix(name, ".log") {
 		changes = slices.Concat(changes, changesOfSegments)
+	}
+	if strings.HasSuffix(name, ".timeindex") {
+		changes = slices.Concat(changes, changesOfTimeIndexes)
 	}
 	for _, c := range changes {
 		mishaps = append(mishaps, Mishap{c.harm, name, func(disk *vfs.Mem) error {
@@ -162,7 +254,7 @@ func mishapsOf(dir, name string) []Mishap {
 			return vfs.WriteFile(disk, file, c.apply(data), true)
 		}})
 	}
-	return mishaps
+	return append(mishaps, linksOf(file)...)
 }
 
 func flip(data []byte, at int) []byte {
@@ -220,9 +312,9 @@ func (s *Stopped) secondCopies(folder string) (mishaps []Mishap) {
 
 // writeSegment writes a segment with the smallest indexes that are right.
 func writeSegment(disk *vfs.Mem, stem string, batches []record.Batch) error {
-	last := batches[len(batches)-1]
-	timeEntry := binary.BigEndian.AppendUint64(nil, uint64(last.MaxTimestamp()))
-	timeEntry = binary.BigEndian.AppendUint32(timeEntry, uint32(last.LastOffset()-batches[0].BaseOffset()))
+	youngest := slices.MaxFunc(batches, func(a, b record.Batch) int { return cmp.Compare(a.MaxTimestamp(), b.MaxTimestamp()) })
+	timeEntry := binary.BigEndian.AppendUint64(nil, uint64(youngest.MaxTimestamp()))
+	timeEntry = binary.BigEndian.AppendUint32(timeEntry, uint32(youngest.LastOffset()-batches[0].BaseOffset()))
 	return errors.Join(
 		vfs.WriteFile(disk, stem+".log", slices.Concat(batches...), true),
 		vfs.WriteFile(disk, stem+".index", nil, true),
