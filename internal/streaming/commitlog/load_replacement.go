@@ -70,6 +70,10 @@ func (l *loader) applySwaps(entries []fs.DirEntry, swaps []string) error {
 		}
 		to = max(to, next, base+1) // also if no batch is left
 	}
+	// A kill can have left the new names unsynced. A power loss would then keep neither the old segments nor the new ones.
+	if err := l.location.files.fs.SyncDir(l.location.path()); err != nil {
+		return err
+	}
 	for _, entry := range entries {
 		name := entry.Name()
 		base, ok := leadingOffset(name)

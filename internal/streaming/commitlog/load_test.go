@@ -194,3 +194,22 @@ func TestNoLogRunsWithTheMarkOfACleanStop(t *testing.T) {
 		must.NoError(t, m.Close(false))
 	}
 }
+
+// The broker was killed after it had renamed a new segment to .swap, and before it had synced that name.
+func TestAStartDeletesReplacedSegmentsOnlyWhenTheNewOneIsDurable(t *testing.T) {
+	disk, want := damageLog(t)
+	swap := firstSegment + swapSuffix
+	must.NoError(t, vfs.WriteFile(disk, swap, content(t, disk, firstSegment), true))
+	deleted := false
+	m := steppedCleaner(t, vfs.WithFaults(disk, func(op vfs.Operation, path string) error {
+		if op != vfs.OpRemove || path != firstSegment {
+			return nil
+		}
+		deleted = true
+		_, err := disk.Crash(nil).Stat(swap)
+		return err
+	}), newClock(1))
+	if got := allValues(t, m.Get(testPartition)); !deleted || !slices.Equal(got, want) {
+		t.Errorf("the old segment is deleted: %t; %d of %d records", deleted, len(got), len(want))
+	}
+}
