@@ -53,7 +53,7 @@
 //
 // No checksum covers a batch's base offset and leader epoch, so the neighbouring batches and the epoch
 // cache check them (integrity.go). Indexes and the epoch checkpoint have no checksums either: where they
-// disagree with the batches, the batches count. A scrubber rereads old segments. A start removes a torn
+// disagree with the batches, the batches count (timecheck.go). A scrubber rereads old segments. A start removes a torn
 // end, but keeps damage that is followed by good batches, for a repair: see package layout. Damaged batches may hide a
 // producer's last sequence number, so until then that producer gets an error that it retries.
 package commitlog

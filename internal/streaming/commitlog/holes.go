@@ -12,7 +12,8 @@ import (
 // empty segment in the place of missing ones. What a segment lacks is a hole: a Damage at its end.
 //
 // A log that another program has written last has no list. There, package layout finds a hole at the start by its traces, and
-// checkEnd the others, unless the log is compacted. A file that ends within a batch has a hole in any log.
+// checkEnd the others, unless the log is compacted. A file that ends within a batch has a hole in any log, and so has
+// one before a gap that a crash can have left.
 
 var errHole = errors.New("records are missing before the next segment: a file was cut short or deleted")
 
