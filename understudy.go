@@ -400,7 +400,7 @@ func (c *Cluster) killLocked(id int) {
 	c.killed[id] = true
 }
 
-// StartBroker restarts a broker that KillBroker has ended, with the same address and data.
+// StartBroker restarts a broker that KillBroker has ended, with the same addresses and data.
 func (c *Cluster) StartBroker(ctx context.Context, id int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -416,6 +416,9 @@ func (c *Cluster) StartBroker(ctx context.Context, id int) error {
 	config, err := c.brokerConfig(id, withPortOf(c.config.Kafka, addressesOf(c.brokers[id-1])[0]))
 	if err != nil {
 		return err
+	}
+	for i, number := range c.brokers[id-1].Ports() { // with port 0, each listener would choose again
+		config.Listeners[i].Port = number
 	}
 	again := broker.New(config)
 	if err := again.Start(ctx); err != nil {

@@ -35,6 +35,17 @@ func (b *Broker) Endpoints() []cluster.Endpoint {
 	return nil
 }
 
+// Ports returns the port that each of the configured listeners has bound, also after the broker's end.
+func (b *Broker) Ports() []int32 {
+	ports := make([]int32, len(b.listeners))
+	for i, listener := range b.listeners {
+		if address, ok := listener.Addr().(*net.TCPAddr); ok {
+			ports[i] = int32(address.Port)
+		}
+	}
+	return ports
+}
+
 // endpointsWith returns the addresses that a configuration gives this broker.
 func (b *Broker) endpointsWith(layers config.BrokerLayers) ([]cluster.Endpoint, error) {
 	dynamic, err := layers.Advertised()
