@@ -81,6 +81,9 @@ func (c *Cluster) provoke(ctx context.Context, fault Fault) (made provokedFault,
 		return made, fmt.Errorf("there have been %d faults: heal the cluster first, which forgets them", faultsMax)
 	}
 	fault.Count = max(fault.Count, 1)
+	if fault.selectsBroker() {
+		fault.selectBroker(c.named(fault.Broker))
+	}
 	if how.do != nil {
 		did, err := how.do(c, ctx, &fault)
 		if err != nil {
@@ -90,7 +93,7 @@ func (c *Cluster) provoke(ctx context.Context, fault Fault) (made provokedFault,
 		return provokedFault{ProvokedFault: ProvokedFault{Fault: fault, Done: 1, Did: []string{did}}}, nil
 	}
 	rule := faults.Rule{
-		Action: faults.Action(fault.Kind), Count: fault.Count, Broker: fault.Broker,
+		Action: faults.Action(fault.Kind), Count: fault.Count,
 		Client: fault.Client, Topic: fault.Topic, Group: fault.Group, TransactionalID: fault.TransactionalID, Delay: fault.Delay,
 	}
 	if fault.selectsPartition() {
@@ -107,10 +110,11 @@ func (c *Cluster) provoke(ctx context.Context, fault Fault) (made provokedFault,
 			return made, err
 		}
 	}
-	if fault.Broker != 0 {
+	if fault.selectsBroker() {
 		if err := c.exists(fault.Broker); err != nil {
 			return made, err
 		}
+		rule.Broker = new(fault.Broker)
 	}
 	return provokedFault{ProvokedFault{Fault: fault}, c.faults.waiting.Add(rule)}, nil
 }
@@ -155,8 +159,8 @@ func (c *Cluster) addFaults(id int, config *broker.Config) {
 func (c *Cluster) bury(one *broker.Broker) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if id := slices.Index(c.brokers, one) + 1; id > 0 && !c.killed[id] && !c.isStopping() {
-		c.killLocked(id)
+	if i := slices.Index(c.brokers, one); i >= 0 && !c.killed[c.firstID+i] && !c.isStopping() {
+		c.killLocked(c.firstID + i)
 	}
 }
 
@@ -172,16 +176,9 @@ func (c *Cluster) running() (running []*broker.Broker) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, one := range c.brokers {
-		if paused := c.config.Faults && c.faults.brokers[i+1].Paused(); !c.killed[i+1] && !paused {
+		if paused := c.config.Faults && c.faults.brokers[c.firstID+i].Paused(); !c.killed[c.firstID+i] && !paused {
 			running = append(running, one)
 		}
 	}
 	return running
-}
-
-func (c *Cluster) exists(id int) error {
-	if id < 1 || id > c.config.Brokers {
-		return fmt.Errorf("there is no broker %d: the brokers are 1 to %d", id, c.config.Brokers)
-	}
-	return nil
 }

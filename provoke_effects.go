@@ -74,11 +74,11 @@ func (c *Cluster) partition(fault *Fault) (tp cluster.TopicPartition, latest met
 func (c *Cluster) target(fault *Fault) (string, error) {
 	const others = "a topic and partition for their leader, or a group or transactionalId for its coordinator"
 	switch {
-	case fault.subjects() == 0 && fault.Broker == 0:
-		return "", errors.New("give a broker, " + others)
+	case fault.subjects() == 0 && !fault.selectsBroker():
+		return "", c.missingBroker("give a broker, " + others)
 	case fault.subjects() == 0:
 		return fmt.Sprintf("broker %d", fault.Broker), c.exists(fault.Broker)
-	case fault.Broker != 0:
+	case fault.selectsBroker():
 		return "", errors.New("give either a broker, or " + others)
 	}
 	tp, state, _, err := c.partition(fault)
@@ -88,8 +88,16 @@ func (c *Cluster) target(fault *Fault) (string, error) {
 	if state.Leader < 0 {
 		return "", fmt.Errorf("%s has no leader at the moment", tp)
 	}
-	fault.Broker = int(state.Leader)
+	fault.selectBroker(int(state.Leader))
 	return fmt.Sprintf("broker %d, %s", fault.Broker, fault.role(tp)), nil
+}
+
+// missingBroker is the error for a fault without a broker. In Go, Broker: 0 looks like that.
+func (c *Cluster) missingBroker(remedy string) error {
+	if c.firstID == 0 {
+		remedy += " (in Go, broker 0 needs OnlyBroker)"
+	}
+	return errors.New(remedy)
 }
 
 func (c *Cluster) provokeKill(_ context.Context, fault *Fault) (string, error) {
@@ -117,7 +125,7 @@ func (c *Cluster) provokePause(_ context.Context, fault *Fault) (string, error) 
 		return "", fmt.Errorf("broker %d is paused already", fault.Broker)
 	}
 	if !c.isStopping() && c.config.Properties["zookeeper.session.timeout.ms"] == "" {
-		one, resumed := c.brokers[fault.Broker-1], c.faults.brokers[fault.Broker].Resumed()
+		one, resumed := c.brokerLocked(fault.Broker), c.faults.brokers[fault.Broker].Resumed()
 		c.watching.Go(func() { c.expireUnlessWitnessed(one, resumed) })
 	}
 	return "paused " + name, nil
@@ -141,8 +149,8 @@ func (c *Cluster) expireUnlessWitnessed(paused *broker.Broker, resumed <-chan st
 }
 
 func (c *Cluster) provokeResume(_ context.Context, fault *Fault) (string, error) {
-	if fault.Broker == 0 {
-		return "", errors.New("give a broker")
+	if !fault.selectsBroker() {
+		return "", c.missingBroker("give a broker")
 	}
 	name, err := c.target(fault)
 	if err != nil {
@@ -176,7 +184,7 @@ func (c *Cluster) stopBroker(ctx context.Context, id int) error {
 	}
 	c.faults.brokers[id].Resume()
 	c.killed[id] = true
-	return c.brokers[id-1].Shutdown(ctx)
+	return c.brokerLocked(id).Shutdown(ctx)
 }
 
 func (c *Cluster) provokeMove(ctx context.Context, fault *Fault) (string, error) {
@@ -187,15 +195,16 @@ func (c *Cluster) provokeMove(ctx context.Context, fault *Fault) (string, error)
 	works := func(id int) bool {
 		return slices.ContainsFunc(c.running(), func(one *broker.Broker) bool { return int(one.ID()) == id })
 	}
-	if slices.Contains(state.ISR, cluster.BrokerID(fault.Broker)) && !works(fault.Broker) { // the ISR does not show that yet
+	inSync := fault.selectsBroker() && slices.Contains(state.ISR, cluster.BrokerID(fault.Broker))
+	if inSync && !works(fault.Broker) { // the ISR does not show that yet
 		return "", fmt.Errorf("broker %d is paused or does not run", fault.Broker)
 	}
 	for _, id := range state.ISR {
-		if fault.Broker == 0 && id != state.Leader && works(int(id)) {
-			fault.Broker = int(id)
+		if !fault.selectsBroker() && id != state.Leader && works(int(id)) {
+			fault.selectBroker(int(id))
 		}
 	}
-	if fault.Broker == 0 {
+	if !fault.selectsBroker() {
 		return "", fmt.Errorf("%s has no other in-sync replica", tp)
 	}
 	c.faults.mu.Lock()
@@ -219,7 +228,7 @@ func (c *Cluster) provokeSessionEnd(ctx context.Context, fault *Fault) (string, 
 		if unsigned, err2 := strconv.ParseUint(fault.Session, 0, 64); err != nil && err2 == nil {
 			number, err = int64(unsigned), nil
 		}
-		if err != nil || fault.Broker != 0 || fault.subjects() > 0 {
+		if err != nil || fault.selectsBroker() || fault.subjects() > 0 {
 			return "", fmt.Errorf("give either a broker, or a session as a number, such as 0x100000000000001; not %q", fault.Session)
 		}
 		id = jute.SessionID(number)
@@ -231,7 +240,7 @@ func (c *Cluster) provokeSessionEnd(ctx context.Context, fault *Fault) (string, 
 		c.mu.Lock()
 		killed := c.killed[fault.Broker]
 		if !killed {
-			id = c.brokers[fault.Broker-1].Session().ID
+			id = c.brokerLocked(fault.Broker).Session().ID
 		}
 		c.mu.Unlock()
 		if killed {

@@ -23,7 +23,7 @@ const (
 	Pause   FaultKind = "pause"   // it stands still as after SIGSTOP, and its session expires
 	Resume  FaultKind = "resume"  // it continues
 	Restart FaultKind = "restart" // it starts; if it still runs, it first stops cleanly
-	// MoveLeader makes Broker the leader of Topic and Partition, or any in-sync replica if it is 0.
+	// MoveLeader makes Broker the leader of Topic and Partition, or any in-sync replica without Broker.
 	MoveLeader FaultKind = "move-leader"
 	// ExpireSession ends the ZooKeeper session of a broker or, with Session, of any client.
 	ExpireSession FaultKind = "expire-session"
@@ -54,8 +54,10 @@ type Fault struct {
 	Partition int       `json:"partition,omitempty"`
 	// OnlyPartition makes a fault of requests or writes select Partition although it is 0. JSON needs no such field:
 	// it can tell 0 from nothing.
-	OnlyPartition bool   `json:"-"`
-	Group         string `json:"group,omitempty"` // a consumer group
+	OnlyPartition bool `json:"-"`
+	// OnlyBroker makes a fault select Broker although it is 0, in a cluster with such a broker.
+	OnlyBroker bool   `json:"-"`
+	Group      string `json:"group,omitempty"` // a consumer group
 	// Session is the id of a ZooKeeper session, such as 0x100000000000001.
 	Session         string `json:"session,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
@@ -124,6 +126,13 @@ func (f *Fault) check() (kind, error) {
 		return kind{}, errors.New("the fault expire-transaction needs a transactionalId")
 	}
 	return how, nil
+}
+
+func (f *Fault) selectsBroker() bool { return f.Broker != 0 || f.OnlyBroker }
+
+func (f *Fault) selectBroker(id int) {
+	f.Broker = id
+	f.OnlyBroker = id == 0
 }
 
 func (f *Fault) selectsPartition() bool { return f.Partition != 0 || f.OnlyPartition }

@@ -48,7 +48,7 @@ func heal(t *testing.T, cluster *Cluster) {
 	}
 }
 
-// A copied server.properties has an id. Faults count the brokers from 1 all the same.
+// A copied server.properties has an id. The only broker is number 1 all the same.
 func TestFaultsWithAnotherBrokerID(t *testing.T) {
 	longtest.Slow(t)
 	cluster := start(t, Config{Data: t.TempDir(), Faults: true, Properties: map[string]string{"broker.id": "0"}})

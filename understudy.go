@@ -58,6 +58,7 @@ type Config struct {
 	Tier string
 	// Properties are added to every broker's configuration, with Kafka's keys. Those that keep records longer
 	// than the default, such as log.retention.ms=-1, stay with the data directory until a start gives another value.
+	// broker.id is the id of the first broker, and the others count on from it.
 	Properties map[string]string
 	// Faults makes Provoke possible. The brokers are a little slower with it.
 	Faults bool
@@ -67,10 +68,11 @@ type Config struct {
 
 // Cluster is a running cluster.
 type Cluster struct {
-	config Config
-	lock   io.Closer                     // of the data directory
-	member atomic.Pointer[member.Server] // of its latest start
-	outage atomic.Bool                   // a fault has stopped the member
+	config  Config
+	firstID int                           // of brokers[0]
+	lock    io.Closer                     // of the data directory
+	member  atomic.Pointer[member.Server] // of its latest start
+	outage  atomic.Bool                   // a fault has stopped the member
 
 	mu      sync.Mutex // held while a broker is killed or started
 	brokers []*broker.Broker
@@ -116,6 +118,7 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 		config.Logger = slog.New(slog.DiscardHandler)
 	}
 	c := &Cluster{config: config, killed: map[int]bool{}, done: make(chan struct{}), stop: make(chan struct{})}
+	c.firstID, _ = config.firstID()
 	if config.Faults {
 		c.faults.waiting = faults.NewList(config.Logger)
 	}
@@ -143,10 +146,13 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.startMember(ctx, c.config.ZooKeeper); err != nil {
 		return err
 	}
-	present := datadir.Start{Data: c.config.Data, Brokers: c.config.Brokers, Properties: c.config.Properties, Logger: c.config.Logger}
+	present := datadir.Start{
+		Data: c.config.Data, Brokers: c.config.Brokers, LastID: slices.Max(c.BrokerIDs()),
+		Properties: c.config.Properties, Logger: c.config.Logger,
+	}
 	present.KeepRetention()
 	c.config.Properties = present.Properties
-	settings, warnings, err := c.brokerSettings(1, addresses[0])
+	settings, warnings, err := c.brokerSettings(c.firstID, addresses[0])
 	if err != nil {
 		return err
 	}
@@ -250,7 +256,7 @@ func (c *Cluster) startBrokers(ctx context.Context, addresses []string) error {
 	configs := make([]broker.Config, len(addresses))
 	for i, address := range addresses {
 		var err error
-		if configs[i], err = c.brokerConfig(i+1, address); err != nil {
+		if configs[i], err = c.brokerConfig(c.firstID+i, address); err != nil {
 			return err
 		}
 	}
@@ -312,10 +318,9 @@ func (c *Cluster) awaitMetadata(ctx context.Context) error {
 func (c *Cluster) brokerSettings(id int, addr string) (*config.Broker, []config.Warning, error) {
 	replicas := fmt.Sprint(min(internalReplicas, c.config.Brokers))
 	values := map[string]string{
-		"broker.id":                        strconv.Itoa(id),
-		"listeners":                        "PLAINTEXT://" + addr,
-		"zookeeper.connect":                c.ZooKeeper(),
-		"offsets.topic.replication.factor": replicas,
+		"listeners":                                "PLAINTEXT://" + addr,
+		"zookeeper.connect":                        c.ZooKeeper(),
+		"offsets.topic.replication.factor":         replicas,
 		"transaction.state.log.replication.factor": replicas,
 		"transaction.state.log.min.isr":            fmt.Sprint(min(2, c.config.Brokers)),
 		"group.initial.rebalance.delay.ms":         "0",
@@ -323,12 +328,15 @@ func (c *Cluster) brokerSettings(id int, addr string) (*config.Broker, []config.
 	if number, local := strings.CutPrefix(addr, port.Localhost+":"); local && c.config.Properties["listeners"] == "" {
 		values["advertised.listeners"] = "PLAINTEXT://127.0.0.1:" + number // it needs no lookup, and every machine has it
 	}
-	key, dir := config.LogInto(datadir.LogDir(c.config.Data, id))
+	key, dir := config.LogInto(datadir.LogDir(c.config.Data, id-c.firstID+1))
 	values[key] = dir
 	if c.config.Tier != "" {
 		maps.Copy(values, config.TierInto(c.config.Tier))
 	}
 	maps.Copy(values, c.config.Properties)
+	if _, counted := c.config.firstID(); counted {
+		values["broker.id"] = strconv.Itoa(id)
+	}
 	const metadataReplicas = "rlmm.config.remote.log.metadata.topic.replication.factor"
 	if values["remote.log.storage.system.enable"] != "" && values[metadataReplicas] == "" {
 		values[metadataReplicas] = replicas
@@ -341,7 +349,7 @@ func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
 	if err != nil {
 		return broker.Config{}, err
 	}
-	dir := datadir.BrokerDir(c.config.Data, id)
+	dir := datadir.BrokerDir(c.config.Data, id-c.firstID+1)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return broker.Config{}, err
 	}
@@ -381,11 +389,12 @@ func (c *Cluster) ended(cause error) {
 }
 
 // KillBroker ends a broker as kill -9 does: its connections break, and other brokers take over its
-// partitions. The brokers' ids are 1 to Config.Brokers.
+// partitions. BrokerIDs has the ids.
 func (c *Cluster) KillBroker(id int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if id < 1 || id > len(c.brokers) || c.killed[id] {
+	id = c.named(id)
+	if c.exists(id) != nil || c.killed[id] {
 		return fmt.Errorf("understudy: there is no running broker %d", id)
 	}
 	c.killLocked(id)
@@ -396,7 +405,7 @@ func (c *Cluster) killLocked(id int) {
 	if c.config.Faults {
 		c.faults.brokers[id].Cut()
 	}
-	c.brokers[id-1].Kill()
+	c.brokerLocked(id).Kill()
 	c.killed[id] = true
 }
 
@@ -404,6 +413,7 @@ func (c *Cluster) killLocked(id int) {
 func (c *Cluster) StartBroker(ctx context.Context, id int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	id = c.named(id)
 	if !c.killed[id] {
 		return fmt.Errorf("understudy: broker %d has not been killed", id)
 	}
@@ -413,18 +423,18 @@ func (c *Cluster) StartBroker(ctx context.Context, id int) error {
 	if err := c.needEnsemble(); err != nil {
 		return fmt.Errorf("understudy: %w", err)
 	}
-	config, err := c.brokerConfig(id, withPortOf(c.config.Kafka, addressesOf(c.brokers[id-1])[0]))
+	config, err := c.brokerConfig(id, withPortOf(c.config.Kafka, addressesOf(c.brokerLocked(id))[0]))
 	if err != nil {
 		return err
 	}
-	for i, number := range c.brokers[id-1].Ports() { // with port 0, each listener would choose again
+	for i, number := range c.brokerLocked(id).Ports() { // with port 0, each listener would choose again
 		config.Listeners[i].Port = number
 	}
 	again := broker.New(config)
 	if err := again.Start(ctx); err != nil {
 		return err
 	}
-	c.brokers[id-1] = again
+	c.brokers[id-c.firstID] = again
 	delete(c.killed, id)
 	c.watchBroker(again)
 	again.AwaitUsable(ctx)
@@ -463,7 +473,7 @@ func (c *Cluster) Role() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, one := range c.brokers { // they learn of a new role at different times
-		if role := one.Role(); !c.killed[i+1] && role != plan.Active {
+		if role := one.Role(); !c.killed[c.firstID+i] && role != plan.Active {
 			return string(role)
 		}
 	}
@@ -506,8 +516,8 @@ func (c *Cluster) shutDown(ctx context.Context) error {
 	// One broker at a time, so that each can transfer its leaderships to those that still run. The
 	// first broker stops last.
 	for i := len(c.brokers) - 1; i >= 0; i-- {
-		if c.outage.Load() && !c.killed[i+1] { // it would wait for the ensemble
-			c.killLocked(i + 1)
+		if c.outage.Load() && !c.killed[c.firstID+i] { // it would wait for the ensemble
+			c.killLocked(c.firstID + i)
 		}
 		errs = append(errs, c.brokers[i].Shutdown(ctx))
 	}

@@ -87,12 +87,16 @@ func serveFault(ctx context.Context, w http.ResponseWriter, method string, clust
 // provokedFault is a fault in JSON.
 type provokedFault struct {
 	understudy.ProvokedFault
+	Broker    *int  `json:"broker,omitempty"`    // also 0, if the fault is for that broker
 	Partition *int  `json:"partition,omitempty"` // also 0, if it was given
 	DelayMs   int64 `json:"delayMs,omitempty"`
 }
 
 func inJSON(fault understudy.ProvokedFault) provokedFault {
 	shown := provokedFault{ProvokedFault: fault, DelayMs: fault.Delay.Milliseconds()}
+	if fault.Broker != 0 || fault.OnlyBroker {
+		shown.Broker = &fault.Broker
+	}
 	if fault.Partition != 0 || fault.OnlyPartition {
 		shown.Partition = &fault.Partition
 	}
@@ -108,7 +112,7 @@ func listed(faults []understudy.ProvokedFault) []provokedFault {
 }
 
 func provoke(ctx context.Context, w http.ResponseWriter, r *http.Request, cluster *understudy.Cluster) {
-	fault, err := readFault(http.MaxBytesReader(w, r.Body, faultBytesMax))
+	fault, err := readFault(http.MaxBytesReader(w, r.Body, faultBytesMax), cluster)
 	if err != nil {
 		respond(w, http.StatusBadRequest, failure(fmt.Errorf(`%w: send one JSON object, such as {"fault": "kill", "broker": 1}`, err)))
 		return
@@ -122,14 +126,19 @@ func provoke(ctx context.Context, w http.ResponseWriter, r *http.Request, cluste
 }
 
 // readFault reads a fault in JSON.
-func readFault(from io.Reader) (understudy.Fault, error) {
+func readFault(from io.Reader, cluster *understudy.Cluster) (understudy.Fault, error) {
 	var asked struct {
 		understudy.Fault
+		Broker    *int  `json:"broker"`
 		Partition *int  `json:"partition"`
 		DelayMs   int64 `json:"delayMs"`
 	}
 	if err := decodeStrictly(from, &asked); err != nil {
 		return understudy.Fault{}, err
+	}
+	if asked.Broker != nil { // programs that send all fields have a 0 for any broker
+		asked.Fault.Broker = *asked.Broker
+		asked.OnlyBroker = slices.Contains(cluster.BrokerIDs(), 0)
 	}
 	if asked.Partition != nil { // programs that send all fields have a 0 without a topic
 		asked.Fault.Partition, asked.OnlyPartition = *asked.Partition, asked.Topic != ""

@@ -78,7 +78,6 @@ func runFixture(ctx context.Context, in io.Reader, out io.Writer) error {
 // fixture is a cluster in a temporary folder. Before the start, it has neither.
 type fixture struct {
 	cluster *understudy.Cluster
-	brokers int
 	folder  string
 }
 
@@ -97,7 +96,7 @@ func (f *fixture) handle(ctx context.Context, line []byte) (result any, err erro
 	case string(verb) == "start":
 		return f.start(ctx, argument)
 	case string(verb) == "provoke":
-		fault, err := readFault(bytes.NewReader(argument))
+		fault, err := readFault(bytes.NewReader(argument), f.cluster)
 		if err != nil {
 			return nil, err
 		}
@@ -125,7 +124,7 @@ func (f *fixture) start(ctx context.Context, options []byte) (map[string]string,
 	if f.folder, err = os.MkdirTemp("", "understudy-"); err != nil {
 		return nil, fmt.Errorf("cannot create a temporary folder: %w", err)
 	}
-	config.Data, f.brokers = f.folder, config.Brokers
+	config.Data = f.folder
 	f.cluster, err = understudy.Start(ctx, config)
 	for i := 0; err == nil && i < len(topics); i++ {
 		err = f.cluster.CreateTopic(ctx, topics[i])
@@ -143,10 +142,10 @@ func (f *fixture) start(ctx context.Context, options []byte) (map[string]string,
 
 // remove ends the servers, and deletes their data. It kills the brokers, because no broker is left to take their leaders.
 func (f *fixture) remove() error {
-	cluster, brokers, folder := f.cluster, f.brokers, f.folder
+	cluster, folder := f.cluster, f.folder
 	*f = fixture{}
 	if cluster != nil {
-		for id := brokers; id > 0; id-- { // the controller last
+		for _, id := range slices.Backward(cluster.BrokerIDs()) { // the controller last
 			_ = cluster.KillBroker(id) // a fault may have killed it
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), stopGrace)

@@ -35,7 +35,7 @@ func readFixtureOptions(text []byte) (understudy.Config, []understudy.Topic, err
 	if err := config.CheckBrokerKeys(options.Settings); err != nil {
 		return understudy.Config{}, nil, err
 	}
-	for _, key := range []string{"broker.id", "node.id", "log.dir", "log.dirs", "zookeeper.connect"} {
+	for _, key := range []string{"node.id", "log.dir", "log.dirs", "zookeeper.connect"} {
 		if _, given := options.Settings[key]; given {
 			return understudy.Config{}, nil, fmt.Errorf("%s: a temporary cluster sets this key itself; remove it", key)
 		}

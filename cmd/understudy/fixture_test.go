@@ -48,7 +48,7 @@ func TestFixtureNamesMistakes(t *testing.T) {
 		{`start {"topics": "orders"}`, `topics cannot be this string`},
 		{`start {"topics": [{"name": "orders", "partition": 3}]}`, `unknown field \"partition\"`},
 		{`start {"settings": {"num.partition": 3}}`, `num.partition: no such key; did you mean num.partitions?`},
-		{`start {"settings": {"broker.id": 0}}`, `broker.id: a temporary cluster sets this key itself`},
+		{`start {"settings": {"log.dirs": "data"}}`, `log.dirs: a temporary cluster sets this key itself`},
 		{`start {"settings": {"num.partitions": null}}`, `the setting num.partitions needs a text`},
 		{`start {"settings": {"num.partitions": "many"}}`, `num.partitions`},
 	})
@@ -60,6 +60,19 @@ func TestFixtureNamesOneListener(t *testing.T) {
 		`start {"brokers": 2, "settings": {"listeners": "A://127.0.0.1:0,B://localhost:0", "listener.security.protocol.map": "A:PLAINTEXT,B:PLAINTEXT", "inter.broker.listener.name": "B"}}`,
 		`"kafka":"127.0.0.1:PORT,127.0.0.1:PORT"`,
 	}})
+}
+
+func TestFixtureHasBrokerZero(t *testing.T) {
+	longtest.Slow(t)
+	converse(t, [][2]string{
+		{`start {"brokers": 2, "topics": ["orders"], "settings": {"broker.id": 0}}`, `"result"`},
+		{`provoke {"fault": "kill"}`, `give a broker`},
+		{`provoke {"fault": "drop", "broker": 0}`, `"broker":0`},
+		{`provoke {"fault": "move-leader", "topic": "orders", "broker": 0}`, `to 0"`},
+		{`provoke {"fault": "kill", "topic": "orders"}`, `"broker":0`},
+		{`heal`, `{"result":null}`},
+		{`provoke {"fault": "pause", "broker": 0}`, `paused broker 0`},
+	})
 }
 
 func TestFixtureReplacesAKilledLeader(t *testing.T) {

@@ -26,6 +26,7 @@ import (
 type Start struct {
 	Data       string
 	Brokers    int
+	LastID     int // the id of the last broker that starts
 	Properties map[string]string
 	Logger     *slog.Logger
 }
@@ -169,7 +170,7 @@ func (s *Start) checkBrokers(ctx context.Context, znodes *registry.Registry, set
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(topics))) { // those of users first
 		needed, _ := strconv.Atoi(cmp.Or(settings[name]["min.insync.replicas"], s.Properties["min.insync.replicas"])) // or 0
 		for _, p := range topics[name].Partitions {
-			present := slices.DeleteFunc(slices.Clone(p.Replicas), func(id cluster.BrokerID) bool { return int(id) > s.Brokers })
+			present := slices.DeleteFunc(slices.Clone(p.Replicas), func(id cluster.BrokerID) bool { return int(id) > s.LastID })
 			if len(present) < min(max(needed, 1), len(p.Replicas)) {
 				return fmt.Errorf("the data directory %s has %d brokers, and topic %s does not work with %d: give --brokers %d, "+
 					"or use a new data directory", s.Data, stored, name, s.Brokers, stored)

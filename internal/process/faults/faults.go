@@ -37,7 +37,7 @@ const AnyRequest int16 = -1
 type Rule struct {
 	Action  Action
 	Count   int
-	Broker  int    // 0: any
+	Broker  *int   // nil: any
 	Request int16  // its API key, or AnyRequest
 	Client  string // its client id; "": any
 	Topic   string // that the request names, or whose records are written; "": any
@@ -175,12 +175,14 @@ func (l *List) take(broker int, of request) (rule Rule, ended <-chan struct{}, f
 }
 
 func (r *Rule) matches(broker int, of request) bool {
-	return (r.Broker == 0 || r.Broker == broker) && r.concerns(of.key, of.client) &&
+	return r.isFor(broker) && r.concerns(of.key, of.client) &&
 		(r.Topic == "" || slices.Contains(of.names().topics, r.Topic)) &&
 		(r.Partition == nil || of.names().partitions[partition{r.Topic, *r.Partition}]) &&
 		(r.Group == "" || of.names().groups[r.Group]) &&
 		(r.TransactionalID == "" || of.names().transactions[r.TransactionalID])
 }
+
+func (r *Rule) isFor(broker int) bool { return r.Broker == nil || *r.Broker == broker }
 
 // concerns reports whether the rule is for a type of requests of a client, whatever they name.
 func (r *Rule) concerns(key int16, client string) bool {

@@ -23,7 +23,7 @@ func (b *Broker) endSession(r *wire.Request, fetch *kmsg.FetchRequest) bool {
 		if fault.done == rule.Count && time.Now().After(fault.heldUntil) {
 			return false
 		}
-		return (rule.Broker == 0 || rule.Broker == b.id) && rule.concerns(fetchKey, r.ClientID) && rule.Group+rule.TransactionalID == "" &&
+		return rule.isFor(b.id) && rule.concerns(fetchKey, r.ClientID) && rule.Group+rule.TransactionalID == "" &&
 			(rule.Topic != "" || rule.Action == Refuse && !isAboutSession(rule.Error))
 	})
 	b.list.mu.Unlock()
