@@ -1,13 +1,18 @@
 package understudy
 
 import (
+	"fmt"
+	"net"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/platform/port"
+	"understudy/internal/platform/port/porttest"
 )
 
 // Port 0 must not choose again. The listener C is not advertised, so only its broker knows its port.
@@ -34,5 +39,68 @@ func TestRestartKeepsThePortsOfAllListeners(t *testing.T) {
 	}
 	for _, address := range addresses {
 		must.NoError(t, client(t, kgo.SeedBrokers(address)).Ping(t.Context()))
+	}
+}
+
+func TestListenersHaveFixedPorts(t *testing.T) {
+	longtest.Slow(t)
+	ports, err := port.Spare(4)
+	must.NoError(t, err)
+	cluster := start(t, Config{Data: t.TempDir(), Brokers: 2, Listeners: []Listener{
+		{Name: "inside", Ports: ports[:2]}, {Name: "outside", Ports: ports[2:]},
+	}})
+	must.NoError(t, cluster.KillBroker(2))
+	must.NoError(t, cluster.StartBroker(t.Context(), 2))
+	var got []string
+	for _, endpoint := range cluster.Endpoints() {
+		got = append(got, fmt.Sprint(endpoint.Name, endpoint.Brokers))
+		must.NoError(t, client(t, endpoint.FranzGo()...).Ping(t.Context()))
+	}
+	inside := []string{port.Loopback(ports[0]), port.Loopback(ports[1])}
+	outside := []string{port.Loopback(ports[2]), port.Loopback(ports[3])}
+	if want := []string{fmt.Sprint("INSIDE", inside), fmt.Sprint("OUTSIDE", outside)}; !slices.Equal(got, want) {
+		t.Errorf("the endpoints are %v, not %v", got, want)
+	}
+	if !slices.Equal(cluster.Kafka(), inside) {
+		t.Error("Kafka returns", cluster.Kafka())
+	}
+}
+
+func TestBrokersTakeTheNextPorts(t *testing.T) {
+	for _, c := range []struct{ given, want []int }{
+		{nil, []int{0, 0, 0}},
+		{[]int{9092}, []int{9092, 9093, 9094}},
+		{[]int{9092, 0}, []int{9092, 0, 0}},
+		{[]int{19092, 29092}, []int{19092, 29092, 29093}},
+	} {
+		if got, err := portsOfAll(c.given, 3); !slices.Equal(got, c.want) {
+			t.Errorf("%v: got %v, %v", c.given, got, err)
+		}
+	}
+}
+
+func TestMistakesInListenersAreNamed(t *testing.T) {
+	taken := porttest.Listen(t).Addr().(*net.TCPAddr).Port
+	free, err := port.Spare(1)
+	must.NoError(t, err)
+	sasl := []Listener{{Protocol: "SASL_PLAINTEXT"}}
+	for want, config := range map[string]Config{
+		"the ports of listener SSL: cannot listen": {Listeners: []Listener{{}, {Name: "SSL", Ports: []int{taken}}}},
+		"is also in the ports of listener A":       {Listeners: []Listener{{Name: "A", Ports: free}, {Name: "B", Ports: free}}},
+		"is also in the Kafka address":             {Kafka: port.Local(free[0]), ZooKeeper: port.Local(free[0])},
+		"both have a port":                         {Kafka: port.Local(free[0]), Listeners: []Listener{{Ports: free}}},
+		"2 ports for 1 brokers":                    {Listeners: []Listener{{Ports: []int{1, 2}}}},
+		`the protocol "SASL"`:                      {Listeners: []Listener{{Protocol: "sasl"}}},
+		`the name "A,B"`:                           {Listeners: []Listener{{Name: "a,b"}}},
+		"a listener PLAINTEXT already":             {Listeners: []Listener{{}, {}}},
+		"the setting listeners has ports":          {Listeners: sasl, Properties: map[string]string{"listeners": "PLAINTEXT://:0"}},
+		"sets this key itself":                     {Listeners: sasl, Properties: map[string]string{"inter.broker.listener.name": "A"}},
+		"users need a listener with SASL":          {Users: map[string]string{"alice": "secret"}},
+		`"alice" needs a name and a password`:      {Listeners: sasl, Users: map[string]string{"alice": ""}},
+	} {
+		config.Data = t.TempDir()
+		if _, err := Start(t.Context(), config); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("want %s, got %v", want, err)
+		}
 	}
 }

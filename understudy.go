@@ -21,7 +21,6 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +44,11 @@ type Config struct {
 	// next ports, or free ones if the port is 0. With the host "localhost", a server listens on both
 	// 127.0.0.1 and ::1, and names the first as its address.
 	Kafka string
+	// Listeners are those of each broker, one with PLAINTEXT if there is none. The first has the port of Kafka, unless
+	// it has its own. Each start generates new credentials for them.
+	Listeners []Listener
+	// Users has passwords by name, for the listeners with SASL. The user admin always exists.
+	Users map[string]string
 	// ZooKeeper is the client address of the ZooKeeper server, "localhost:0" if empty.
 	ZooKeeper string
 	// Data is the directory for all data. Start creates it if it is missing. A cluster that starts
@@ -68,11 +72,14 @@ type Config struct {
 
 // Cluster is a running cluster.
 type Cluster struct {
-	config  Config
-	firstID int                           // of brokers[0]
-	lock    io.Closer                     // of the data directory
-	member  atomic.Pointer[member.Server] // of its latest start
-	outage  atomic.Bool                   // a fault has stopped the member
+	config      Config
+	firstID     int // of brokers[0]
+	listening   listening
+	credentials credentials
+	settings    *config.Broker                // of the first broker
+	lock        io.Closer                     // of the data directory
+	member      atomic.Pointer[member.Server] // of its latest start
+	outage      atomic.Bool                   // a fault has stopped the member
 
 	mu      sync.Mutex // held while a broker is killed or started
 	brokers []*broker.Broker
@@ -139,8 +146,11 @@ func (c *Cluster) start(ctx context.Context) error {
 		return err
 	}
 	_, missing := os.Stat(filepath.Join(c.config.Data, memberDirName))
-	addresses, err := c.addresses()
-	if err != nil {
+	var err error
+	if c.listening, err = newListening(&c.config); err != nil {
+		return err
+	}
+	if c.credentials, err = newCredentials(&c.config, &c.listening); err != nil {
 		return err
 	}
 	if err := c.startMember(ctx, c.config.ZooKeeper); err != nil {
@@ -152,10 +162,11 @@ func (c *Cluster) start(ctx context.Context) error {
 	}
 	present.KeepRetention()
 	c.config.Properties = present.Properties
-	settings, warnings, err := c.brokerSettings(c.firstID, addresses[0])
+	settings, warnings, err := c.brokerSettings(c.firstID)
 	if err != nil {
 		return err
 	}
+	c.settings = settings
 	config.Warn(c.config.Logger, warnings) // all brokers have the same
 	if missing == nil {
 		if err := present.Check(ctx, settings, zkclient.Config{Servers: c.ZooKeeper(), Dial: c.member.Load().Dial}); err != nil {
@@ -167,7 +178,7 @@ func (c *Cluster) start(ctx context.Context) error {
 			return fmt.Errorf("cannot create the directory of tiered storage: %w", err)
 		}
 	}
-	if err := c.startBrokers(ctx, addresses); err != nil {
+	if err := c.startBrokers(ctx); err != nil {
 		return err
 	}
 	if err := present.Remember(settings); err != nil {
@@ -203,36 +214,6 @@ func (c *Cluster) startMember(ctx context.Context, address string) error {
 	return started.AwaitServing(ctx)
 }
 
-// addresses returns the brokers' addresses. It checks them, and the member's, before any
-// server starts.
-func (c *Cluster) addresses() ([]string, error) {
-	host, first, err := port.Split(kafkaSetting, c.config.Kafka)
-	if err != nil {
-		return nil, err
-	}
-	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-		return nil, fmt.Errorf("%s: clients cannot connect to %s: give an address of this machine that they can reach", kafkaSetting, host)
-	}
-	if first != 0 && first+c.config.Brokers-1 > port.Max {
-		return nil, fmt.Errorf("%s: %s leaves no room below port %d for %d brokers: choose a lower port, or 0 for free ones", kafkaSetting, c.config.Kafka, port.Max, c.config.Brokers)
-	}
-	addresses := make([]string, c.config.Brokers)
-	for i := range addresses {
-		number := 0
-		if first != 0 {
-			number = first + i
-		}
-		addresses[i] = net.JoinHostPort(host, strconv.Itoa(number))
-		if err := port.Check(kafkaSetting, addresses[i]); err != nil {
-			return nil, err
-		}
-	}
-	return addresses, port.Check("the ZooKeeper address", c.config.ZooKeeper)
-}
-
-// kafkaSetting is the name of Config.Kafka in errors.
-const kafkaSetting = "the Kafka address"
-
 // lockData keeps a second cluster out of the data directory. It runs before any server uses the
 // directory.
 func (c *Cluster) lockData() error {
@@ -252,14 +233,15 @@ func (c *Cluster) lockData() error {
 
 // startBrokers starts the first broker alone, so that it becomes the controller. It then starts the
 // others at the same time, and they find a controller.
-func (c *Cluster) startBrokers(ctx context.Context, addresses []string) error {
-	configs := make([]broker.Config, len(addresses))
-	for i, address := range addresses {
+func (c *Cluster) startBrokers(ctx context.Context) error {
+	configs := make([]broker.Config, c.config.Brokers)
+	for i, id := range c.BrokerIDs() {
 		var err error
-		if configs[i], err = c.brokerConfig(c.firstID+i, address); err != nil {
+		if configs[i], err = c.brokerConfig(id); err != nil {
 			return err
 		}
 	}
+	configs[0].InitialUsers = c.credentials.passwords // not at a restart, which would undo a test's change of a SCRAM user
 	errs := make([]error, len(configs))
 	var starting sync.WaitGroup
 	for i, brokerConfig := range configs {
@@ -315,18 +297,17 @@ func (c *Cluster) awaitMetadata(ctx context.Context) error {
 	return nil
 }
 
-func (c *Cluster) brokerSettings(id int, addr string) (*config.Broker, []config.Warning, error) {
+func (c *Cluster) brokerSettings(id int) (*config.Broker, []config.Warning, error) {
 	replicas := fmt.Sprint(min(internalReplicas, c.config.Brokers))
 	values := map[string]string{
-		"listeners":                                "PLAINTEXT://" + addr,
 		"zookeeper.connect":                        c.ZooKeeper(),
 		"offsets.topic.replication.factor":         replicas,
 		"transaction.state.log.replication.factor": replicas,
 		"transaction.state.log.min.isr":            fmt.Sprint(min(2, c.config.Brokers)),
 		"group.initial.rebalance.delay.ms":         "0",
 	}
-	if number, local := strings.CutPrefix(addr, port.Localhost+":"); local && c.config.Properties["listeners"] == "" {
-		values["advertised.listeners"] = "PLAINTEXT://127.0.0.1:" + number // it needs no lookup, and every machine has it
+	if c.config.Properties["listeners"] == "" {
+		maps.Copy(values, c.listening.properties(id-c.firstID))
 	}
 	key, dir := config.LogInto(datadir.LogDir(c.config.Data, id-c.firstID+1))
 	values[key] = dir
@@ -334,6 +315,7 @@ func (c *Cluster) brokerSettings(id int, addr string) (*config.Broker, []config.
 		maps.Copy(values, config.TierInto(c.config.Tier))
 	}
 	maps.Copy(values, c.config.Properties)
+	c.credentials.addTo(values, c.listening.listeners)
 	if _, counted := c.config.firstID(); counted {
 		values["broker.id"] = strconv.Itoa(id)
 	}
@@ -344,8 +326,8 @@ func (c *Cluster) brokerSettings(id int, addr string) (*config.Broker, []config.
 	return config.ParseBroker(values, false)
 }
 
-func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
-	settings, _, err := c.brokerSettings(id, addr)
+func (c *Cluster) brokerConfig(id int) (broker.Config, error) {
+	settings, _, err := c.brokerSettings(id)
 	if err != nil {
 		return broker.Config{}, err
 	}
@@ -423,7 +405,7 @@ func (c *Cluster) StartBroker(ctx context.Context, id int) error {
 	if err := c.needEnsemble(); err != nil {
 		return fmt.Errorf("understudy: %w", err)
 	}
-	config, err := c.brokerConfig(id, withPortOf(c.config.Kafka, addressesOf(c.brokerLocked(id))[0]))
+	config, err := c.brokerConfig(id)
 	if err != nil {
 		return err
 	}
@@ -448,21 +430,18 @@ func withPortOf(configured, actual string) string {
 	return net.JoinHostPort(host, number)
 }
 
-// Kafka returns the addresses of all brokers, including killed ones.
+// Kafka returns the addresses of all brokers, including killed ones. Of Config.Listeners, it has only the first.
 func (c *Cluster) Kafka() []string {
+	if len(c.config.Listeners) > 0 {
+		return c.Endpoints()[0].Brokers
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var addrs []string
 	for _, one := range c.brokers {
-		addrs = append(addrs, addressesOf(one)...)
-	}
-	return addrs
-}
-
-func addressesOf(one *broker.Broker) []string {
-	var addrs []string
-	for _, endpoint := range one.Endpoints() {
-		addrs = append(addrs, endpoint.Address())
+		for _, endpoint := range one.Endpoints() {
+			addrs = append(addrs, endpoint.Address())
+		}
 	}
 	return addrs
 }

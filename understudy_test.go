@@ -230,7 +230,7 @@ func TestTierNeedsOnlyADirectory(t *testing.T) {
 	admin := kadm.NewClient(client(t, kgo.SeedBrokers(cluster.Kafka()...)))
 	_, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"remote.storage.enable": new("true")}, "t")
 	must.NoError(t, err)
-	config, err := cluster.brokerConfig(1, cluster.Kafka()[0])
+	config, err := cluster.brokerConfig(1)
 	must.NoError(t, err)
 	store, err := archive.New(config.Tiering.Archive)
 	must.NoError(t, err)
