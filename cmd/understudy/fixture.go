@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -112,8 +111,8 @@ func (f *fixture) handle(ctx context.Context, line []byte) (result any, err erro
 	return nil, fmt.Errorf("there is no request %.40q", verb)
 }
 
-// start returns the addresses of a new cluster that has the topics: those of each broker's first listener, and ZooKeeper's.
-func (f *fixture) start(ctx context.Context, options []byte) (map[string]string, error) {
+// start returns the addresses of a new cluster that has the topics.
+func (f *fixture) start(ctx context.Context, options []byte) (*fixtureStarted, error) {
 	config, topics, err := readFixtureOptions(options)
 	if err != nil {
 		return nil, err
@@ -133,11 +132,7 @@ func (f *fixture) start(ctx context.Context, options []byte) (map[string]string,
 		return nil, errors.Join(err, f.remove())
 	}
 	addThreads()
-	var first []string // a client speaks the protocol of only one listener
-	for listeners := range slices.Chunk(f.cluster.Kafka(), len(f.cluster.Kafka())/config.Brokers) {
-		first = append(first, listeners[0])
-	}
-	return map[string]string{"kafka": strings.Join(first, ","), "zookeeper": f.cluster.ZooKeeper()}, nil
+	return startedOf(f.cluster), nil
 }
 
 // remove ends the servers, and deletes their data. It kills the brokers, because no broker is left to take their leaders.

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"understudy"
+	"understudy/internal/platform/port"
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
 )
@@ -19,15 +20,22 @@ import (
 // fixtureBrokersMax turns a mistaken number into an error, before it uses up the machine's ports.
 const fixtureBrokersMax = 100
 
+// fixtureOptions is the argument of the request start.
+type fixtureOptions struct {
+	Brokers       int
+	Settings      fixtureSettings
+	Topics        []fixtureTopic
+	Ports         []int // of the first listener
+	ZooKeeperPort int
+	Listeners     []fixtureListener
+	Users         map[string]string
+}
+
 // readFixtureOptions returns the cluster and the topics that a fixture begins with.
 func readFixtureOptions(text []byte) (understudy.Config, []understudy.Topic, error) {
-	options := struct {
-		Brokers  int
-		Settings fixtureSettings
-		Topics   []fixtureTopic
-	}{Brokers: 1}
+	options := fixtureOptions{Brokers: 1}
 	if err := decodeStrictly(bytes.NewReader(text), &options); err != nil {
-		return understudy.Config{}, nil, fmt.Errorf("the options are brokers, settings and topics: %w", err)
+		return understudy.Config{}, nil, fmt.Errorf("the options are brokers, topics, settings, ports, zookeeperPort, listeners and users: %w", err)
 	}
 	if options.Brokers < 1 || options.Brokers > fixtureBrokersMax {
 		return understudy.Config{}, nil, fmt.Errorf("%d brokers: give 1 to %d", options.Brokers, fixtureBrokersMax)
@@ -40,6 +48,10 @@ func readFixtureOptions(text []byte) (understudy.Config, []understudy.Topic, err
 			return understudy.Config{}, nil, fmt.Errorf("%s: a temporary cluster sets this key itself; remove it", key)
 		}
 	}
+	listeners, err := options.listeners()
+	if err != nil {
+		return understudy.Config{}, nil, err
+	}
 	properties := fixtureDefaults(options.Brokers)
 	maps.Copy(properties, options.Settings)
 	var topics []understudy.Topic
@@ -49,7 +61,28 @@ func readFixtureOptions(text []byte) (understudy.Config, []understudy.Topic, err
 	for _, topic := range options.Topics {
 		topics = append(topics, understudy.Topic{Name: topic.Name, Partitions: topic.Partitions, Replicas: topic.Replicas, Properties: topic.Settings})
 	}
-	return understudy.Config{Brokers: options.Brokers, Properties: properties, Faults: true}, topics, nil
+	return understudy.Config{
+		Brokers: options.Brokers, Properties: properties, Faults: true,
+		Listeners: listeners, Users: options.Users, ZooKeeper: port.Local(options.ZooKeeperPort),
+	}, topics, nil
+}
+
+// listeners gives the option ports to the first listener.
+func (o *fixtureOptions) listeners() ([]understudy.Listener, error) {
+	var listeners []understudy.Listener
+	for _, one := range o.Listeners {
+		listeners = append(listeners, understudy.Listener(one))
+	}
+	switch {
+	case len(o.Ports) == 0:
+	case len(listeners) == 0:
+		listeners = []understudy.Listener{{Ports: o.Ports}}
+	case len(listeners[0].Ports) > 0:
+		return nil, errors.New("the option ports is for the first listener, which has ports of its own: remove one of the two")
+	default:
+		listeners[0].Ports = o.Ports
+	}
+	return listeners, nil
 }
 
 // fixtureDefaults let writes continue while a partition has a replica that runs.
@@ -100,6 +133,19 @@ func (t *fixtureTopic) UnmarshalJSON(text []byte) error {
 	type fields fixtureTopic
 	if err := decodeStrictly(bytes.NewReader(text), (*fields)(t)); err != nil {
 		return fmt.Errorf("a topic is a name, or has name, partitions, replicas and settings: %w", err)
+	}
+	return nil
+}
+
+// fixtureListener is an object, or only a protocol.
+type fixtureListener understudy.Listener
+
+func (l *fixtureListener) UnmarshalJSON(text []byte) error {
+	if json.Unmarshal(text, &l.Protocol) == nil {
+		return nil
+	}
+	if err := decodeStrictly(bytes.NewReader(text), (*understudy.Listener)(l)); err != nil {
+		return fmt.Errorf("a listener is a protocol, or has protocol, name and ports: %w", err)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"regexp"
 	"strings"
@@ -13,6 +14,8 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/platform/port"
+	"understudy/internal/platform/port/porttest"
 )
 
 // converse sends requests to a fixture, and expects a text in each answer. In the end, no file may be left.
@@ -28,7 +31,7 @@ func converse(t *testing.T, exchanges [][2]string) {
 	for _, exchange := range exchanges {
 		_, err := fmt.Fprintln(requests, exchange[0])
 		must.NoError(t, err)
-		if answer, err := reader.ReadString('\n'); !strings.Contains(ports.ReplaceAllString(answer, "${1}PORT"), exchange[1]) {
+		if answer, err := reader.ReadString('\n'); !strings.Contains(answer+ports.ReplaceAllString(answer, "${1}PORT"), exchange[1]) {
 			t.Errorf("%s: want %s, got %s %v", exchange[0], exchange[1], answer, err)
 		}
 	}
@@ -51,6 +54,13 @@ func TestFixtureNamesMistakes(t *testing.T) {
 		{`start {"settings": {"log.dirs": "data"}}`, `log.dirs: a temporary cluster sets this key itself`},
 		{`start {"settings": {"num.partitions": null}}`, `the setting num.partitions needs a text`},
 		{`start {"settings": {"num.partitions": "many"}}`, `num.partitions`},
+		{`start {"ports": 9092}`, `ports cannot be this number`},
+		{`start {"ports": [70000]}`, `has no port from 0 to 65535`},
+		{`start {"zookeeperPort": -1}`, `has no port from 0 to 65535`},
+		{`start {"ports": [1], "listeners": [{"ports": [2]}]}`, `has ports of its own`},
+		{`start {"listeners": ["TLS"]}`, `give one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL`},
+		{`start {"listeners": [{"port": 9092}]}`, `a listener is a protocol, or has protocol, name and ports`},
+		{`start {"listeners": ["SASL_SSL"], "users": ["alice"]}`, `users cannot be this array`},
 	})
 }
 
@@ -60,6 +70,21 @@ func TestFixtureNamesOneListener(t *testing.T) {
 		`start {"brokers": 2, "settings": {"listeners": "A://127.0.0.1:0,B://localhost:0", "listener.security.protocol.map": "A:PLAINTEXT,B:PLAINTEXT", "inter.broker.listener.name": "B"}}`,
 		`"kafka":"127.0.0.1:PORT,127.0.0.1:PORT"`,
 	}})
+}
+
+func TestFixtureHasFixedPorts(t *testing.T) {
+	longtest.Slow(t)
+	ports, err := port.Spare(2)
+	must.NoError(t, err)
+	taken := porttest.Listen(t).Addr().(*net.TCPAddr).Port
+	converse(t, [][2]string{
+		{fmt.Sprintf(`start {"ports": [%d]}`, taken), `address already in use; stop the server that has it`},
+		{fmt.Sprintf(`start {"zookeeperPort": %d}`, taken), `address already in use; stop the server that has it`},
+		{
+			fmt.Sprintf(`start {"ports": [%d], "zookeeperPort": %d, "listeners": ["SSL"]}`, ports[0], ports[1]),
+			fmt.Sprintf(`"kafka":"127.0.0.1:%d","zookeeper":"127.0.0.1:%d","endpoints":[{"name":"SSL"`, ports[0], ports[1]),
+		},
+	})
 }
 
 func TestFixtureHasBrokerZero(t *testing.T) {
