@@ -24,7 +24,8 @@ import (
 //
 // It uses pipes, because a test may mock or forbid HTTP, and because a pipe also closes after kill -9.
 func fixtureCommand() *cobra.Command {
-	return &cobra.Command{
+	var removeProgram bool
+	cmd := &cobra.Command{
 		Use: "fixture", Short: "Run a temporary cluster for the program at stdin and stdout", Hidden: true, Args: cobra.NoArgs,
 		PreRunE: prepareServers,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -32,9 +33,23 @@ func fixtureCommand() *cobra.Command {
 			processor.RelaxTimers()
 			ctx, cancel := signal.NotifyContext(cmd.Context(), tools.StopSignals()...)
 			defer cancel()
-			return runFixture(ctx, cmd.InOrStdin(), cmd.OutOrStdout())
+			err := runFixture(ctx, cmd.InOrStdin(), cmd.OutOrStdout())
+			if removeProgram {
+				err = errors.Join(err, removeOwnFile())
+			}
+			return err
 		},
 	}
+	cmd.Flags().BoolVar(&removeProgram, "remove-program", false, "at the end, delete this program's file, which a JVM has taken out of its jar")
+	return cmd
+}
+
+func removeOwnFile() error {
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	return os.Remove(program)
 }
 
 // fixtureLineMax bounds a request.
