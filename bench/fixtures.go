@@ -30,7 +30,7 @@ env/bin/pip install -q confluent-kafka==2.16.1
 env/bin/pip install -q --no-index -f . understudy
 echo {} >package.json
 npm install --silent kafkajs@2.2.4
-npm install --silent --offline --save-optional ./*.tgz
+npm install --silent --offline --save-dev ./*.tgz
 javac -proc:none -d . -cp "*:$0" fixtures/FirstRecord.java`
 
 func fixturesCommand() *cobra.Command {
