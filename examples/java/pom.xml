@@ -5,12 +5,12 @@
   <version>1</version>
 
   <properties>
-    <understudy.version>0.2.0</understudy.version>
     <maven.compiler.source>11</maven.compiler.source>
     <maven.compiler.target>11</maven.compiler.target>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
 
+  <!-- understudy.version has no default: for one that is not installed, Maven would ask its registry. -->
   <dependencies>
     <dependency>
       <groupId>understudy</groupId>

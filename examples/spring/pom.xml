@@ -9,10 +9,7 @@
   <artifactId>understudy-spring-example</artifactId>
   <version>1</version>
 
-  <properties>
-    <understudy.version>0.2.0</understudy.version>
-  </properties>
-
+  <!-- understudy.version has no default: for one that is not installed, Maven would ask its registry. -->
   <dependencies>
     <dependency>
       <groupId>understudy</groupId>
@@ -30,6 +27,11 @@
     <dependency>
       <groupId>org.springframework.kafka</groupId>
       <artifactId>spring-kafka</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.kafka</groupId>
+      <artifactId>spring-kafka-test</artifactId>
+      <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>

@@ -1,3 +1,3 @@
-// Package examples installs the packages of the folder fixtures from their files, each in a new project without Go. There
-// it runs the examples that use them, with the versions of the libraries that those name, and the tests in testdata.
+// Package examples builds the packages of the folder fixtures and installs each in a new project without Go, with the lines
+// of docs/testing.md. There it runs the manual's code, the examples, and the tests in testdata.
 package examples

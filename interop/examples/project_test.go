@@ -15,43 +15,46 @@ import (
 
 	"understudy/internal/checks/foreign"
 	"understudy/internal/checks/harness"
-	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/platform/port"
 )
 
 var binary string
 
 func TestMain(m *testing.M) { foreign.RunWith(m, &binary) }
 
-// project is a user's folder. Its commands have the packages in $DIST, and their version in $V.
+// project is a user's folder.
 type project struct {
 	t                 *testing.T
 	folder, temporary string
 	environment       []string
 }
 
-// packages builds those of a language, and returns their folder.
-func packages(t *testing.T, language string) string {
-	t.Helper()
-	longtest.Require(t)
-	dist := t.TempDir()
-	must.NoError(t, foreign.BuildFixtures(binary, dist, language))
-	return dist
+// newProject begins with the files of an example.
+func newProject(t *testing.T, example string) *project {
+	return newProjectFrom(t, "../../examples/"+example)
 }
 
-// newProject begins with the files of an example. Nothing named understudy may be left in its temporary folder.
-func newProject(t *testing.T, dist, example string) *project {
+// newProjectFrom makes a project without Go. Nothing named understudy may be left in its temporary folder.
+func newProjectFrom(t *testing.T, source string) *project {
 	p := &project{t: t, folder: filepath.Join(t.TempDir(), "my project"), temporary: t.TempDir()}
-	p.add("../../examples/"+example, ".")
-	missing := t.TempDir()
-	for _, name := range []string{"go", "understudy"} {
-		must.NoError(t, os.WriteFile(filepath.Join(missing, name), []byte("#!/bin/sh\nexit 127\n"), 0o755))
-	}
-	p.environment = append(os.Environ(), "DIST="+dist, "V="+foreign.FixturesVersion, "TMPDIR="+p.temporary, "NO_COLOR=1",
-		"PATH="+strings.Join([]string{filepath.Join(p.folder, "env/bin"), missing, os.Getenv("PATH")}, ":"),
+	p.add(source, ".")
+	ports, err := port.Spare(3)
+	must.NoError(t, err)
+	p.environment = append(os.Environ(), "TMPDIR="+p.temporary, "NO_COLOR=1", "FREE_PORTS="+strings.Trim(fmt.Sprint(ports), "[]"),
+		"PATH="+strings.Join([]string{filepath.Join(p.folder, "env/bin"), failing(t, "go", "understudy"), os.Getenv("PATH")}, ":"),
 		"JAVA_TOOL_OPTIONS="+os.Getenv("JAVA_TOOL_OPTIONS")+" -XX:TieredStopAtLevel=1 -Djava.io.tmpdir="+p.temporary)
 	t.Cleanup(func() { must.NoError(t, p.leftBehind()) })
 	return p
+}
+
+// failing returns a folder for PATH that hides programs.
+func failing(t *testing.T, programs ...string) string {
+	folder := t.TempDir()
+	for _, name := range programs {
+		must.NoError(t, os.WriteFile(filepath.Join(folder, name), []byte("#!/bin/sh\necho $0 is missing >&2\nexit 127\n"), 0o755))
+	}
+	return folder
 }
 
 func (p *project) add(source, folder string) {
@@ -64,8 +67,8 @@ func (p *project) command(line string) *exec.Cmd {
 	return command
 }
 
-// run expects a line of bash to succeed, and texts in its output.
-func (p *project) run(line string, texts ...string) {
+// run expects a line of bash to succeed, and texts in its output, which it returns.
+func (p *project) run(line string, texts ...string) string {
 	p.t.Helper()
 	output, err := p.command(line).CombinedOutput()
 	for _, text := range texts {
@@ -76,12 +79,13 @@ func (p *project) run(line string, texts ...string) {
 	if err != nil {
 		p.t.Fatalf("%s: %v\n%s", line, err, output)
 	}
+	return string(output)
 }
 
 // fail is run for a command that must fail.
-func (p *project) fail(line string, texts ...string) {
+func (p *project) fail(line string, texts ...string) string {
 	p.t.Helper()
-	p.run("! "+line, texts...)
+	return p.run("! "+line, texts...)
 }
 
 // logOfKill is in the servers' log after a test has killed a broker.

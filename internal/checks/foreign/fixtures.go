@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"testing"
 )
 
 // FixturesVersion is the version of the packages of BuildFixtures. No release has it, so an installation replaces none.
@@ -28,4 +29,17 @@ func BuildFixtures(program, folder string, languages ...string) error {
 		}
 	}
 	return run(top, "fixtures/build", append([]string{folder, FixturesVersion}, languages...)...)
+}
+
+// Gradle returns the path of a version of Gradle, from conda-forge. It runs on the machine's Java.
+func Gradle(t testing.TB, version string) string {
+	t.Helper()
+	need(t, "Gradle", "java", "micromamba")
+	dir, err := installed("gradle", version, func(dir string) error {
+		return run(dir, "micromamba", "create", "-y", "-q", "--no-deps", "-p", filepath.Join(dir, "env"), "-c", "conda-forge", "gradle="+version)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(dir, "env", "bin", "gradle")
 }

@@ -1,0 +1,2 @@
+/** Runs after its base class. */
+class LaterConcrete extends Concrete {}

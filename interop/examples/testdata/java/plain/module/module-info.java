@@ -1,0 +1,4 @@
+/** Needs no JUnit. */
+module example {
+  requires understudy;
+}
