@@ -1,7 +1,10 @@
 package broker
 
 import (
+	"encoding/binary"
 	"fmt"
+	"io"
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +19,7 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/faults"
 	"understudy/internal/streaming/cluster"
@@ -109,7 +113,7 @@ func (c *silentCluster) write(client *kgo.Client, tp cluster.TopicPartition, val
 	c.t.Helper()
 	defer time.AfterFunc(30*time.Second, client.Close).Stop() // no context ends a batch that is in flight
 	if err := client.ProduceSync(c.t.Context(), &kgo.Record{Topic: tp.Topic, Partition: tp.Partition, Value: []byte(value)}).FirstErr(); err != nil {
-		c.t.Fatalf("write %s: %v", value, err)
+		c.t.Fatalf("write %.20s: %v", value, err)
 	}
 }
 
@@ -160,6 +164,60 @@ func TestSilentBrokerIsReplacedAndReturns(t *testing.T) {
 			c.expect("before", "during")
 		})
 	}
+}
+
+// packetMax is far more than the answer to a ping.
+const packetMax = 8 << 10
+
+// dropLargePackets is a proxy on a link with too small an MTU. A large response never arrives, and neither does what follows it.
+func dropLargePackets(listener net.Listener, target string) {
+	for {
+		near, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		far, err := net.Dial("tcp", target)
+		if err != nil {
+			_ = near.Close()
+			continue
+		}
+		go func() {
+			_, _ = io.Copy(far, near)
+			_ = far.Close()
+		}()
+		go func() {
+			defer near.Close()
+			var size uint32
+			for binary.Read(far, binary.BigEndian, &size) == nil && size <= packetMax {
+				_ = binary.Write(near, binary.BigEndian, size) // after a failure, the other goroutine closes far
+				_, _ = io.CopyN(near, far, int64(size))
+			}
+			_, _ = io.Copy(io.Discard, far)
+		}()
+	}
+}
+
+func TestALeaderThatAnswersOnlyPingsIsReplaced(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newSilentCluster(t)
+	proxy, address := porttest.Listen(t), porttest.Address(t)
+	go dropLargePackets(proxy, address)
+	c.extra["listeners"] = "PLAINTEXT://" + address
+	c.extra["advertised.listeners"] = "PLAINTEXT://" + proxy.Addr().String()
+	c.start(4)
+	c.awaitAlive(4)
+	create := &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.CreateTopicsRequestTopic{{
+		Topic: "large", NumPartitions: -1, ReplicationFactor: -1,
+		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{4, 1, 2}}},
+	}}}
+	_, err := create.RequestWith(t.Context(), c.client())
+	must.NoError(t, err)
+	c.await("the topic's leader", func(image *metadata.Image) bool { return image.AllLed("large") })
+	producer, tp := c.client(toChosenPartition, kgo.ProducerBatchCompression(kgo.NoCompression())), cluster.TopicPartition{Topic: "large"}
+	c.write(producer, tp, "small")
+	c.write(producer, tp, strings.Repeat("x", 2*packetMax))
+	c.await("an election", func(image *metadata.Image) bool { return image.Topic("large").Partitions[0].LeaderEpoch > 0 })
 }
 
 func TestNewTopicAvoidsASilentBroker(t *testing.T) {
