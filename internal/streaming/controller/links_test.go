@@ -63,6 +63,7 @@ func TestLeaderThatItsFollowersDoNotHearIsReplaced(t *testing.T) {
 		{"both followers", "t", "21 31 12 13", 2, ids(2, 3)},
 		{"they say it alone", "t", "21 31", 2, ids(2, 3)},
 		{"a coordinator without a better successor", cluster.TransactionsTopic, "21 31 12 13", 2, ids(2, 3)},
+		{"a coordinator whose followers have one broken link each", cluster.TransactionsTopic, "41 51 24 34", 2, ids(2, 3)},
 		{"one follower", "t", "21 12", 1, ids(1, 2, 3)},
 		{"a follower, and a broker that may coordinate transactions", "t", "31 41 13 14", 2, ids(1, 2, 3)},
 		{"the follower that still copies", "t", "21 41 12 14", 3, ids(1, 2, 3)},

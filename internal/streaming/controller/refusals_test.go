@@ -137,6 +137,28 @@ func TestTakeoversBecomeRare(t *testing.T) {
 	})
 }
 
+// A link that keeps moving makes each broker the better controller in turn.
+func TestABrokerPausesBetweenItsTakeovers(t *testing.T) {
+	s := newStage(t, 2)
+	first := s.awaitController(0)
+	second := s.brokers[3-first.id]
+	second.controller.takeovers = background.Retry{First: time.Hour, Last: time.Hour} // it is read only in a takeover
+	challenge := func(heir, incumbent *scriptedBroker) (won bool) {
+		for deadline := time.Now().Add(awaitLimit); heir.controller.ObservedEpoch() < incumbent.controller.Epoch(); time.Sleep(time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("broker %d does not learn of the controller", heir.id)
+			}
+		}
+		heir.controller.Replace(incumbent.epoch, false)
+		heir.controller.AwaitAnnouncements(t.Context()) // events are handled in order
+		return heir.controller.Active()
+	}
+	got := []bool{challenge(second, first), challenge(first, second), challenge(second, first)}
+	if !slices.Equal(got, []bool{true, true, false}) {
+		t.Errorf("the takeovers succeed: %v; only the second one of the same broker must wait", got)
+	}
+}
+
 func TestAUselessControllerShortensThePauseBetweenTakeovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newController(Config{})
