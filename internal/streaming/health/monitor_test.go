@@ -53,6 +53,25 @@ func TestHalvesDeposeNoBroker(t *testing.T) {
 	}
 }
 
+// Kafka sits out such a stall. An excluded broker would close its clients' connections, and their retries be stored twice.
+func TestAStallOfSharedStorageExcludesNoBroker(t *testing.T) {
+	for _, stalled := range [][]cluster.BrokerID{{1, 2}, {1, 2, 3}} {
+		f := newFleet(t, 3)
+		for _, id := range stalled {
+			f.at(id).disk = Disk{Directory: "/logs"}
+		}
+		for range longest {
+			f.run(1)
+			for _, id := range stalled {
+				f.expectStanding(0, id, cluster.Trusted)
+			}
+		}
+		if len(f.view.Reports) != len(stalled) || f.controller != 1 {
+			t.Errorf("the disks of %v: %d reports, and the controller is %d", stalled, len(f.view.Reports), f.controller)
+		}
+	}
+}
+
 func TestFollowersAloneShowOnlyBrokenLinks(t *testing.T) {
 	f := newFleet(t, 9)
 	f.stalled = func(follower, leader cluster.BrokerID) bool { return leader == f.at(follower).peers[WitnessesMax].ID }
@@ -158,6 +177,22 @@ func TestEachNewBrokenLinkDelaysTheOthersForAWhile(t *testing.T) {
 	if m := f.at(1); m.brokenFor <= longest+settled {
 		t.Errorf("links were broken for only %d ticks", m.brokenFor)
 	}
+}
+
+// Witnesses report a silent broker one after the other. Before the verdict, their reports look like broken links, for which
+// the controller could move a partition to a broker that is about to be found.
+func TestTheFirstReportsOfASilenceMoveNothing(t *testing.T) {
+	f := newFleet(t, 5)
+	for _, cut := range []string{"15", "15 25", "15 25 35 45"} {
+		f.cut = pairs(cut)
+		for range ticksPerTimeout {
+			f.run(1)
+			if links := f.at(f.controller).told.Links; f.controller != 1 || len(links) > 0 {
+				t.Fatalf("without %s, the controller is %d, and acts on %v", cut, f.controller, links)
+			}
+		}
+	}
+	f.expect(found, 5)
 }
 
 func TestOnlyABrokerThatConnectsTakesOverForABrokenLink(t *testing.T) {
