@@ -112,7 +112,8 @@ func number(t *testing.T, variable string, otherwise uint64) uint64 {
 }
 
 type catcher struct {
-	program     string       // the simulator with all bugs
+	program     string       // the simulator with all bugs, or a package's tests
+	dir         string       // in which it runs; "": the present one
 	build       func() error // makes program, once
 	from, seeds uint64
 
@@ -225,12 +226,13 @@ func build(root, overlay, program string) error {
 	return nil
 }
 
-// run runs the simulator with the bug of a name. failed reports its exit status.
+// run runs the program with the bug of a name. failed reports its exit status.
 func (c *catcher) run(t *testing.T, bug string, arguments ...string) (out string, failed bool) {
 	t.Helper()
 	bounded, cancel := context.WithTimeout(t.Context(), runTimeout)
 	defer cancel()
 	command := exec.CommandContext(bounded, c.program, arguments...)
+	command.Dir = c.dir
 	command.Env = append(os.Environ(), variable+"="+bug, "GOGC=400") // there is memory, and little time
 	text, err := command.CombinedOutput()
 	if bounded.Err() != nil {

@@ -1,6 +1,7 @@
 // Package mutant plants bugs into the product, to test whether the simulator finds them. It changes
 // copies of source files, and has the build use the copies (go build -overlay). So the product
 // itself has no hooks. One program contains all bugs; an environment variable selects one.
+// A bug can also switch off a part of the product, to show which check misses it (Trial).
 package mutant
 
 import (
