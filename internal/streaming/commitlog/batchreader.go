@@ -21,8 +21,8 @@ type batchReader struct {
 	start  int64 // position of the buffer's content
 	filled int
 
-	wasted    int64 // the cost of the checks that have failed: see batchsearch.go
-	unchecked bool  // it has passed over bytes that may be intact batches
+	inSequence, inSearch waste // see batchsearch.go
+	unchecked            bool  // it has passed over bytes that may be intact batches
 }
 
 // newBatchReader returns a reader of the segment's first bytes, and the function that ends its use.
@@ -86,15 +86,19 @@ func (r *batchReader) frame(position int64) (header record.Batch, size int64, er
 
 // check returns the header of a batch whose checksum and structure are right.
 func (r *batchReader) check(position int64) (header record.Batch, size int64, err error) {
+	return r.checkWithin(&r.inSequence, position)
+}
+
+func (r *batchReader) checkWithin(wasted *waste, position int64) (header record.Batch, size int64, err error) {
 	header, size, err = r.frame(position)
 	if err != nil {
 		return nil, 0, err
 	}
-	if !r.mayCheck(position, size) {
+	if !r.mayCheck(*wasted, position, size) {
 		return nil, 0, r.corrupt(position, errUnchecked)
 	}
 	if err := r.verify(header, position, size); err != nil {
-		r.wasted += max(size, checkBytesMin)
+		*wasted += waste(max(size, checkBytesMin))
 		return nil, 0, err
 	}
 	header, err = r.window(position, record.HeaderSize)

@@ -10,18 +10,24 @@ import (
 )
 
 // Garbage can look like a header at each byte, and each header can claim the rest of the file. To verify all their checksums
-// would take days. So a reader has a budget for checks that fail, which grows with its position. It passes over a batch that
-// the budget does not cover, and notes that in batchReader.unchecked. Soon after the garbage, the budget covers real batches again.
+// would take days. So a reader has budgets for checks that fail, which grow with its position. It passes over a batch that
+// a budget does not cover, and notes that in batchReader.unchecked.
+//
+// A search and the batches in sequence have a budget each. So whatever a torn batch contains, it cannot keep the reader from
+// the intact ones before it, nor from those after the one that a search has found.
 const (
 	budgetBytesMin = 16 << 20
 	checkBytesMin  = 1 << 10 // what a failed check costs at least
 )
 
+// waste is the cost of the checks that have failed.
+type waste int64
+
 var errUnchecked = errors.New("too much before it only looks like batches")
 
-// mayCheck reports whether the budget covers a batch at a position.
-func (r *batchReader) mayCheck(position, size int64) bool {
-	covered := r.wasted+max(size, checkBytesMin) <= budgetBytesMin+r.limit+2*position
+// mayCheck reports whether a budget covers a batch at a position.
+func (r *batchReader) mayCheck(wasted waste, position, size int64) bool {
+	covered := int64(wasted)+max(size, checkBytesMin) <= budgetBytesMin+r.limit+2*position
 	r.unchecked = r.unchecked || !covered
 	return covered
 }
@@ -37,7 +43,7 @@ func (r *batchReader) nextIntact(from int64, expected, end cluster.Offset) (int6
 		if !found {
 			continue
 		}
-		_, _, err := r.check(position)
+		_, _, err := r.checkWithin(&r.inSearch, position)
 		if !errors.Is(err, ErrCorrupt) {
 			return position, err
 		}
@@ -65,7 +71,8 @@ func (r *batchReader) nextFrame(from int64, expected, end cluster.Offset) (posit
 		header, position := record.Batch(data[i:]), r.start+int64(i)
 		size := record.LengthOverhead + int64(binary.BigEndian.Uint32(header[lengthAt:]))
 		framed := record.HeaderSize <= size && size <= r.limit-position
-		if framed && header.BaseOffset() >= expected && header.LastOffset() < end && r.mayCheck(position, size) {
+		inRange := header.BaseOffset() >= expected && header.LastOffset() < end
+		if framed && inRange && header.MayBeHeader() && r.mayCheck(r.inSearch, position, size) {
 			return position, true
 		}
 	}

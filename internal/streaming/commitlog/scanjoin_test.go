@@ -167,3 +167,62 @@ func TestJoinedBatchesAreJudgedLikeSingleOnes(t *testing.T) {
 		}
 	}
 }
+
+// Arrays of small numbers have the format's byte every few bytes, and then a length that fits.
+func TestNoContentOfABadBatchHidesIntactOnes(t *testing.T) {
+	const before, after = 1000, 3
+	random := rand.New(rand.NewSource(1))
+	numbers := func(width int, order binary.AppendByteOrder) (value []byte) {
+		for len(value) < 900_000 {
+			if n := random.Intn(1000); width == 4 {
+				value = order.AppendUint32(value, uint32(n))
+			} else {
+				value = order.AppendUint64(value, uint64(n))
+			}
+		}
+		return value
+	}
+	noise := make([]byte, 900_000)
+	random.Read(noise)
+	for name, value := range map[string][]byte{
+		"int32": numbers(4, binary.BigEndian), "int64": numbers(8, binary.BigEndian), "little-endian": numbers(8, binary.LittleEndian),
+		"noise": noise,
+		"headers": tinyBatches(t, 10_000, func(i int, b record.Batch) {
+			b.SetBaseOffset(2 * before)
+			binary.BigEndian.PutUint32(b[lengthAt:], uint32((10_000-i)*len(b)/2))
+		}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := vfs.NewMem()
+			m := steppedCleaner(t, disk, newClock(1))
+			l := openLog(t, m, DefaultLogConfig())
+			for range before {
+				mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "old"))
+			}
+			must.NoError(t, m.Close(true))
+			path := testDir + "/songs-0/" + offsetName(0, logSuffix)
+			data := content(t, disk, path)
+			flushed := len(data)
+			for i := range cluster.Offset(1 + after) {
+				large := record.Batch(batchOf(t, record.DefaultOptions(), 1, string(value)))
+				large.SetBaseOffset(before + i)
+				large.SetLeaderEpoch(record.Batch(data).LeaderEpoch())
+				data = append(data, large...)
+			}
+			torn := disk.Clone()
+			must.NoError(t, torn.Remove(testDir+"/"+cleanShutdownName))
+			must.NoError(t, vfs.WriteFile(torn, path, data[:flushed+len(value)-1000], true))
+			if end := reopened(t, torn).EndOffset(); end != before {
+				t.Errorf("after a torn write, the log ends at %d", end)
+			}
+			if name == "headers" { // only a crafted value hides the batches that follow it
+				return
+			}
+			data[flushed+len(value)/2] ^= 1
+			l = reopened(t, folderWith(t, map[string][]byte{offsetName(0, logSuffix): data, offsetName(before+1+after, logSuffix): nil}))
+			if damages := l.Damages(); len(damages) != 1 || damages[0].First != before || damages[0].Next != before+1 {
+				t.Errorf("after a flipped bit, the damages are %v", damages)
+			}
+		})
+	}
+}

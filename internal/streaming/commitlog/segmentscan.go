@@ -58,6 +58,9 @@ func (c *checker) scanSegmentWith(s *segment, limit int64, end cluster.Offset, e
 	return found, err
 }
 
+// spanMax is more offsets than a segment can span.
+const spanMax = 1 << 32
+
 var errTooIrregular = errors.New("the segment has too much damage before it")
 
 // readBatches finds the batches with a right checksum from a position on. After damage, it continues with one whose offsets are
@@ -67,6 +70,10 @@ func readBatches(reader *batchReader, from int64, expected, end cluster.Offset, 
 	out := &segmentScan{limit: reader.limit}
 	entries := joiner{scan: out, borders: slices.Concat(borders, []cluster.Offset{expected, end})}
 	slices.Sort(entries.borders)
+	reader.inSequence, reader.inSearch, reader.unchecked = 0, 0, false // an earlier pass was at later positions
+	if end-expected > spanMax {
+		end = expected + spanMax // most bytes of records then fail as a header before any checksum
+	}
 	for position := from; position < reader.limit; {
 		if entries.irregularities >= irregularitiesMax {
 			reader.unchecked = true

@@ -10,6 +10,12 @@ func (b Batch) Check() error {
 	return b.CheckHeader()
 }
 
+// MayBeHeader is false for most bytes that fail CheckHeader. It allocates nothing, so a search can call it at each byte.
+func (b Batch) MayBeHeader() bool {
+	counted := b.Count() >= 0 && b.LastOffsetDelta() >= 0 && b.Count()-1 <= b.LastOffsetDelta()
+	return counted && b.Codec().known()
+}
+
 // CheckHeader does the checks of Check except the checksum.
 func (b Batch) CheckHeader() error {
 	switch {
