@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"path/filepath"
+	"slices"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/metric"
@@ -10,6 +11,8 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/wire"
 	"understudy/internal/streaming/witness"
 )
 
@@ -55,8 +58,8 @@ func (b witnessed) Apply(d *health.Decision) {
 		b.server.DisconnectOrderly(b.replicas.Irreplaceable)
 	case standing == cluster.Excluded && (!steppedAside || d.FreeClients):
 		b.server.Disconnect(b.replicas.Irreplaceable)
-	case d.FreeReaders && b.addresses == nil: // the holder of a service address frees them
-		b.server.DisconnectReaders()
+	case len(d.FreeReaders) > 0 && b.addresses == nil: // the holder of a service address frees them
+		b.server.DisconnectReaders(b.topicsServedBy(d.FreeReaders))
 	}
 	for _, epoch := range d.Useless {
 		b.controller.Replace(epoch, true)
@@ -64,6 +67,28 @@ func (b witnessed) Apply(d *health.Decision) {
 	for _, epoch := range d.Worse {
 		b.controller.Replace(epoch, false)
 	}
+}
+
+// topicsServedBy returns the topics whose consumers may still wait for one of some brokers. Those have lost their leaders by now.
+func (b *Broker) topicsServedBy(ids []cluster.BrokerID) wire.Topics {
+	silent := map[cluster.BrokerID]bool{}
+	for _, id := range ids {
+		silent[id] = true
+	}
+	served := func(p *metadata.Partition) bool {
+		if p == nil {
+			return false
+		}
+		asFollower := b.config.RackAwareReads && slices.ContainsFunc(p.Replicas, func(id cluster.BrokerID) bool { return silent[id] })
+		return silent[p.Leader] || silent[p.FormerLeader] || asFollower
+	}
+	topics := wire.Topics{}
+	for topic := range b.metadata.Image().Topics() {
+		if slices.ContainsFunc(topic.Partitions, served) {
+			topics.Add(topic.Name, topic.ID)
+		}
+	}
+	return topics
 }
 
 func (b witnessed) BrokerStarted() {

@@ -220,6 +220,33 @@ func TestALeaderThatAnswersOnlyPingsIsReplaced(t *testing.T) {
 	c.await("an election", func(image *metadata.Image) bool { return image.Topic("large").Partitions[0].LeaderEpoch > 0 })
 }
 
+func TestOnlyTheConsumersOfASilentLeadersTopicsAreDisconnected(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newSilentCluster(t)
+	c.createTopic("single", 1, 3, nil)
+	healthy := c.brokers[c.leader("single", 0)]
+	reader := func(topic string) (connected func() bool) {
+		connection := c.connect(healthy.Endpoints()[0].Address(), topic)
+		return func() bool {
+			request := kmsg.NewPtrFetchRequest()
+			request.Version = 11
+			request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{{CurrentLeaderEpoch: -1}}}}
+			_, err := connection.Do(t.Context(), request)
+			return err == nil
+		}
+	}
+	ofLed, ofFollowed := reader("t"), reader("single")
+	if !ofLed() || !ofFollowed() {
+		t.Fatal("cannot fetch")
+	}
+	c.cutOff(c.brokers[int(healthy.id)%3+1])
+	c.until("the consumer of t looks for new leaders", func() bool { return !ofLed() })
+	if !ofFollowed() {
+		t.Error("the silent broker only followed a topic, whose consumer was disconnected")
+	}
+}
+
 func TestNewTopicAvoidsASilentBroker(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()

@@ -165,6 +165,8 @@ type Broker struct {
 	Ours bool
 	// IgnoresEligible is set for a version of understudy that does not know PartitionState.Eligible.
 	IgnoresEligible bool
+	// IgnoresPacked is set for one that needs a report for each broken link: see journal.Pack.
+	IgnoresPacked bool
 	// Ancient is set if the format of the registration shows a protocol before Kafka 2.7.
 	Ancient bool
 	// FirstEpoch is the epoch of the first registration of the broker's process, if this is a later one:

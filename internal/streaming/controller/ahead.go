@@ -36,7 +36,7 @@ func (m *model) hindered(p *partition) bool {
 
 // reviewReprieves begins the reprieves that are due, and forgets those that are no longer needed.
 func (m *membership) reviewReprieves() {
-	if len(m.health.Verdict)+len(m.health.Links) > 0 { // a leader can get ahead at any time
+	if len(m.health.Verdict)+m.health.Links.Len() > 0 { // a leader can get ahead at any time
 		m.effects.WakeAfter = health.Recheck
 	}
 	m.eachPartition(func(p *partition) {

@@ -1,13 +1,10 @@
 package controller
 
 import (
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/journal"
 )
 
 // Apache's broker learns only from the controller that it was replaced. If other brokers cannot reach it and clients
@@ -32,8 +29,7 @@ func (m *model) keepsLeading(p *partition, id cluster.BrokerID) bool {
 // mayMissElection reports whether the leader is Apache's, and a witness does not hear it.
 func (m *model) mayMissElection(p *partition) bool {
 	leader := p.state.Leader
-	return m.keepsLeading(p, leader) || (m.isApaches(leader) &&
-		slices.ContainsFunc(m.health.Links, func(link journal.Silence) bool { return link.Broker == leader }))
+	return m.keepsLeading(p, leader) || (m.isApaches(leader) && m.health.Links.Reporters(leader) > 0)
 }
 
 func (m *model) isApaches(id cluster.BrokerID) bool { return m.registered(id) && !m.brokers[id].Ours }

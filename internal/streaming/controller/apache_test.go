@@ -49,7 +49,9 @@ func TestApachesBrokerLeadsUntilItsSessionEnds(t *testing.T) {
 func TestNoPreferredLeaderReplacesApachesSilentBroker(t *testing.T) {
 	for name, silence := range map[string]func(*world){
 		"unresponsive": (*world).reportApache,
-		"one witness":  func(w *world) { w.step(healthChanged{&health.Summary{Links: health.Links{{Witness: 2, Broker: 3}}}}) },
+		"one witness": func(w *world) {
+			w.step(healthChanged{&health.Summary{Links: health.NewLinks(health.Link{Witness: 2, Broker: 3})}})
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := mixedWorld(t, 3, 1)

@@ -26,7 +26,7 @@ const (
 
 // handicap is linkHandicap, except for a leader that has to stay: see ahead.go and apache.go.
 func (m *model) handicap(p *partition, id cluster.BrokerID) handicap {
-	if len(m.health.Links) == 0 {
+	if m.health.Links.Len() == 0 {
 		return unhindered
 	}
 	untoldApache := m.isApaches(id) && !m.health.Links.Hears(m.self, id)
@@ -53,16 +53,10 @@ func (m *model) cutFromOnlyFollower(p *partition) bool {
 func (m *model) linkHandicap(p *partition, id cluster.BrokerID) handicap {
 	links := m.health.Links
 	leads := id == p.state.Leader
-	reports := 0
-	replicas := 0
-	atAnEnd := false
-	for _, link := range links {
-		atAnEnd = atAnEnd || link.Witness == id || link.Broker == id
-		if link.Broker == id {
-			reports++
-			if p.has(link.Witness) {
-				replicas++
-			}
+	replicas := 0 // that do not hear it
+	for _, other := range p.assignment.Replicas {
+		if !links.Hears(other, id) {
+			replicas++
 		}
 	}
 	cutFrom := func(other cluster.BrokerID) bool { return links.Cut(id, other) }
@@ -72,9 +66,9 @@ func (m *model) linkHandicap(p *partition, id cluster.BrokerID) handicap {
 		return ungoverned
 	case 2*replicas > len(p.assignment.Replicas):
 		return deserted
-	case reports > 1:
+	case links.Reporters(id) > 1:
 		return widelyCut
-	case atAnEnd && cluster.RulesOf(p.tp.Topic).ReachesAll:
+	case links.Count(id) > 0 && cluster.RulesOf(p.tp.Topic).ReachesAll:
 		return partlyCut
 	}
 	return unhindered
@@ -98,10 +92,7 @@ func (m *model) noWorseThanLeader(p *partition) func(cluster.BrokerID) bool {
 }
 
 // reachesMost reports whether the controller is linked with a majority. Otherwise the fault may be its own.
-func (m *model) reachesMost() bool {
-	cut := filter(m.brokerIDs(), func(id cluster.BrokerID) bool { return m.health.Links.Cut(m.self, id) })
-	return 2*len(cut) < len(m.brokers)
-}
+func (m *model) reachesMost() bool { return 2*m.health.Links.CutFrom(m.self) < len(m.brokers) }
 
 func (m *model) hasBetterLinkedMember(p *partition) bool {
 	return m.handicap(p, p.state.Leader) > unhindered && m.best(p, filter(p.assignment.Replicas, m.electable(p))) != p.state.Leader

@@ -13,11 +13,11 @@ import (
 
 // broken makes the event from pairs of digits: the first broker does not hear the second.
 func broken(pairs string) healthChanged {
-	var links []journal.Silence
+	var links []health.Link
 	for pair := range strings.FieldsSeq(pairs) {
-		links = append(links, journal.Silence{Witness: cluster.BrokerID(pair[0] - '0'), Broker: cluster.BrokerID(pair[1] - '0')})
+		links = append(links, health.Link{Witness: cluster.BrokerID(pair[0] - '0'), Broker: cluster.BrokerID(pair[1] - '0')})
 	}
-	return healthChanged{&health.Summary{Links: links, RecentLinks: links}}
+	return healthChanged{&health.Summary{Links: health.NewLinks(links...), RecentLinks: health.NewLinks(links...)}}
 }
 
 func judged(verdict journal.Verdict) healthChanged {

@@ -35,7 +35,7 @@ func TestAReplicaThatLostPowerWaitsForOneThatOutlastedIt(t *testing.T) {
 			w.expire(id)
 		},
 		"goes silent": func(w *world, id cluster.BrokerID) {
-			w.step(healthChanged{&health.Summary{Verdict: w.newVerdict, Order: w.newOrder, RecentLinks: health.Links{{Witness: 9, Broker: id}}}})
+			w.step(healthChanged{&health.Summary{Verdict: w.newVerdict, Order: w.newOrder, RecentLinks: health.NewLinks(health.Link{Witness: 9, Broker: id})}})
 		},
 		"fails while there is no controller": func(w *world, id cluster.BrokerID) {
 			w.unregister(id)
@@ -125,7 +125,7 @@ func TestTheISRDoesNotShrinkEarlyToASilentMember(t *testing.T) {
 	for name, fail := range map[string]func(*world){
 		"it is reported": func(w *world) {
 			w.confirmRoles(2)
-			w.step(healthChanged{&health.Summary{Verdict: w.newVerdict, RecentLinks: health.Links{{Witness: 1, Broker: 2}}}})
+			w.step(healthChanged{&health.Summary{Verdict: w.newVerdict, RecentLinks: health.NewLinks(health.Link{Witness: 1, Broker: 2})}})
 			w.kill(1)
 		},
 		"a new controller has not heard from it": func(w *world) {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/journal"
 )
 
 // A registration does not show that a broker is alive. It may have lost power, and the end of its log. If the ISR shrank
@@ -56,7 +55,7 @@ func (m *model) keepISR(p *partition, next *cluster.PartitionState) (write bool)
 // mayHaveFailedFirst reports whether a member that would stay may have gone silent before one that leaves the ISR sooner
 // than in Kafka. Kafka would then keep the other one. A new controller has no word of that if it was cut off itself.
 func (m *model) mayHaveFailedFirst(p *partition, next *cluster.PartitionState, id cluster.BrokerID) bool {
-	reported := slices.ContainsFunc(m.health.RecentLinks, func(link journal.Silence) bool { return link.Broker == id })
+	reported := m.health.RecentLinks.Reporters(id) > 0
 	unknown := len(next.ISR) == 1 && !m.brokers[id].answered
 	leavesEarly := func(member cluster.BrokerID) bool {
 		return !slices.Contains(next.ISR, member) && m.leavesEarly(p, member)

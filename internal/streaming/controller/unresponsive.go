@@ -2,7 +2,6 @@ package controller
 
 import (
 	"log/slog"
-	"slices"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
@@ -65,7 +64,7 @@ func (m *membership) onHealth(summary health.Summary) {
 		if (replicas == "") != (before.Full(b.Epoch) == "") {
 			m.log(slog.LevelInfo, "room on a broker's disk changed", "broker", id, "handsOver", replicas != "")
 		}
-		outlasted := slices.ContainsFunc(summary.Order, func(s health.Succession) bool { return s.Silent == id })
+		outlasted := len(summary.Order.After(id)) > 0
 		if replicas != "" || summary.Links.Count(id) > 0 || outlasted { // also if it was before: another broker may have recovered
 			hindered = append(hindered, id)
 		}

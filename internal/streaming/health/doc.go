@@ -11,6 +11,7 @@
 //	detector    an answer is overdue; the limit follows the delays of the link              detector.go
 //	report      the witness stores that in an ephemeral znode                               reports.go
 //	view        every broker reads all reports, and applies Judge                           view.go
+//	links       reports without a verdict are broken links                                  links.go
 //	order       each broker remembers who has outlasted a broker without a verdict         order.go
 //	standing    the broker learns whether it may have been replaced itself                  standing.go
 //

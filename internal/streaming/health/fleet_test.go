@@ -36,6 +36,8 @@ type node struct {
 	stored               []journal.Silence
 	inFlight             []func() (over bool)
 
+	pinged                         bool
+	pong                           Answer
 	status                         Status
 	reconnects, flushes            int
 	freedReadersAt, freedClientsAt []time.Time
@@ -102,6 +104,7 @@ func (f *fleet) stepAll(ticks bool) {
 				n.disk.WriteFor++
 			}
 			tick = &Tick{Disk: n.disk, Awaited: func(cluster.BrokerID) bool { return false }}
+			tick.Pinged, n.pinged = n.pinged, false
 			tick.Stalled = func(id cluster.BrokerID) bool { return f.stalled(n.self, id) }
 		}
 		view := f.view
@@ -113,14 +116,14 @@ func (f *fleet) stepAll(ticks bool) {
 }
 
 func (f *fleet) apply(n *node, d Decision) {
-	n.status, n.reconnects = d.Status, n.reconnects+len(d.Reconnect)
+	n.status, n.pong, n.reconnects = d.Status, d.Pong, n.reconnects+len(d.Reconnect)
 	if slices.Contains(append(d.Useless, d.Worse...), f.at(f.controller).registration.Epoch) {
 		f.controller = n.self
 	}
 	if d.Flush {
 		n.flushes++
 	}
-	if d.FreeReaders {
+	if len(d.FreeReaders) > 0 {
 		n.freedReadersAt = append(n.freedReadersAt, f.now)
 	}
 	if d.FreeClients {
@@ -145,7 +148,8 @@ func (f *fleet) answer(n *node, p *Peer) bool {
 	case n.noEnsemble:
 		p.Answered(f.now, Answer{Listed: !n.unregistered, Unlisted: n.unregistered})
 	default:
-		p.Answered(f.now, f.at(p.ID).Pinged())
+		f.at(p.ID).pinged = true
+		p.Answered(f.now, f.at(p.ID).pong)
 	}
 	return true
 }

@@ -32,7 +32,8 @@ type Monitor struct {
 	local     Local
 	out       Decision // of the present step
 	ticks     int
-	peers     []*Peer           // all other brokers, in the order of View.Ring
+	peers     []*Peer // all other brokers, in the order of View.Ring
+	peerWith  map[cluster.BrokerID]*Peer
 	reports   []journal.Silence // of this broker
 	provenFor int               // ticks for which the last new connection still counts; see canConnect
 	disk      diskWatch
@@ -41,7 +42,7 @@ type Monitor struct {
 	brokenFor int                         // ticks in a row at which a link was broken
 	steadyFor int                         // of those, the ticks since the last one broke
 	links     Links                       // those that have settled
-	recent    []recentLink                // those that had settled in the last ticks
+	recent    []recentLinks               // those that had settled in the last ticks
 	told      Summary                     // to the controller
 	namedAt   time.Time                   // since when the verdict has named this broker; zero: it does not
 	silentFor map[cluster.BrokerEpoch]int // ticks for which the verdict has named each broker
@@ -60,6 +61,7 @@ type Local struct {
 // Tick is what a broker has observed in one interval.
 type Tick struct {
 	Late    bool                        // this process has not run for a while
+	Pinged  bool                        // another broker has sent a ping
 	Stalled func(cluster.BrokerID) bool // reports whether no records arrive from a leader that it follows
 	Awaited func(cluster.BrokerID) bool // reports whether a follower has just stopped fetching
 	Disk    Disk
@@ -74,13 +76,14 @@ type Decision struct {
 	Notes       []Note
 
 	Status  Status
+	Pong    Answer   // to the pings of other brokers
 	Summary *Summary // for the controller; nil: as before
 	// Useless and Worse are the registrations from which this broker takes the controller's role, if they have it.
 	Useless, Worse []cluster.BrokerEpoch
 	// Flush follows a peer's silence, which may be the beginning of a power cut.
 	Flush bool
-	// FreeReaders follows another broker's silence. Nothing else tells a dead machine's consumers of the new leaders.
-	FreeReaders bool
+	// FreeReaders are other brokers that have gone silent. Nothing else tells a dead machine's consumers of the new leaders.
+	FreeReaders []cluster.BrokerID
 	// FreeClients follows this broker's exclusion. Clients that returned before there were new leaders may hang again.
 	FreeClients bool
 }
@@ -115,6 +118,9 @@ func (m *Monitor) Step(now time.Time, view *View, local Local, tick *Tick) Decis
 	if tick != nil {
 		m.ticks++
 		m.provenFor = max(m.provenFor-1, 0)
+		if tick.Pinged {
+			m.unpingedFor = 0
+		}
 		m.watch(now, tick)
 		m.gatherEvidence(now)
 		m.report(now, &tick.Disk)
@@ -132,14 +138,11 @@ func (m *Monitor) Step(now time.Time, view *View, local Local, tick *Tick) Decis
 func (m *Monitor) follow(now time.Time, view *View) {
 	before := m.view
 	m.view = view
-	isNew := func(link journal.Silence) bool { return before.Links.Hears(link.Witness, link.Broker) }
-	if m.brokenFor < longest && slices.ContainsFunc(view.Links, isNew) {
+	if m.brokenFor < longest && !view.Links.within(before.Links) {
 		m.steadyFor = 0
 	}
-	m.links = slices.DeleteFunc(slices.Clone(m.links), func(link journal.Silence) bool { return view.Links.Hears(link.Witness, link.Broker) })
-	returned := func(epoch cluster.BrokerEpoch) bool {
-		return before.Verdict.Of(epoch) != nil && view.Verdict.Of(epoch) == nil
-	}
+	m.links = m.links.commonWith(view.Links)
+	returned := func(epoch cluster.BrokerEpoch) bool { return before.names(epoch) && !view.names(epoch) }
 	for _, b := range before.Brokers {
 		if endpoint, ok := b.Endpoint(m.listener); ok && (returned(b.Epoch) || returned(m.local.Epoch)) {
 			m.out.Reconnect = append(m.out.Reconnect, endpoint)
@@ -152,23 +155,29 @@ func (m *Monitor) follow(now time.Time, view *View) {
 
 // replacePeers keeps the peers whose registration and address are the same, and pings the new ones.
 func (m *Monitor) replacePeers(now time.Time, view *View) {
-	gone := m.peers
+	before := m.peers
+	known := m.peerWith
 	m.peers = nil
+	m.peerWith = map[cluster.BrokerID]*Peer{}
 	for _, b := range view.Ring(m.self) {
 		endpoint, ok := b.Endpoint(m.listener)
-		if at := slices.IndexFunc(gone, func(p *Peer) bool { return p.Epoch == b.Epoch && p.Address == endpoint }); at >= 0 {
-			m.peers = append(m.peers, gone[at])
-			gone = slices.Delete(gone, at, at+1)
-		} else if ok {
-			p := newPeer(b, endpoint, m.timeout)
-			m.peers = append(m.peers, p)
+		if !ok {
+			continue
+		}
+		p := known[b.ID]
+		if p == nil || p.Epoch != b.Epoch || p.Address != endpoint {
+			p = newPeer(b, endpoint, m.timeout)
 			m.ask(now, p)
 		}
+		m.peers = append(m.peers, p)
+		m.peerWith[b.ID] = p
 	}
-	for _, p := range gone {
-		p.gone = true
+	for _, p := range before {
+		if m.peerWith[p.ID] != p {
+			p.gone = true
+			m.out.Close = append(m.out.Close, p)
+		}
 	}
-	m.out.Close = gone
 }
 
 // settleLinks waits before a report counts as a broken link. More reports may show that one of its ends has failed. After
@@ -176,29 +185,25 @@ func (m *Monitor) replacePeers(now time.Time, view *View) {
 func (m *Monitor) settleLinks() {
 	m.steadyFor++
 	m.brokenFor++
-	if len(m.view.Links) == 0 {
+	if m.view.Links.Len() == 0 {
 		m.brokenFor = 0
 	} else if m.steadyFor%settled == 0 {
 		m.links = m.view.Links
 	}
-	m.recent = slices.DeleteFunc(m.recent, func(r recentLink) bool { return r.until <= m.ticks || !m.links.Hears(r.Witness, r.Broker) })
-	for _, link := range m.links {
-		m.recent = append(m.recent, recentLink{link, m.ticks + longest})
-	}
+	m.recent = slices.DeleteFunc(m.recent, func(r recentLinks) bool { return r.until <= m.ticks || r.within(m.links) })
+	m.recent = append(m.recent, recentLinks{m.links, m.ticks + longest})
 }
 
-// recentLink stays in Summary.RecentLinks until a tick, so that followers can connect again and catch up.
-type recentLink struct {
-	journal.Silence
+// recentLinks stay in Summary.RecentLinks until a tick, so that followers can connect again and catch up.
+type recentLinks struct {
+	Links
 	until int
 }
 
 func (m *Monitor) recentLinks() Links {
-	links := slices.Clone(m.view.Links)
+	links := m.view.Links
 	for _, r := range m.recent {
-		if links.Hears(r.Witness, r.Broker) {
-			links = append(links, r.Silence)
-		}
+		links = links.joinedWith(r.Links)
 	}
 	return links
 }
@@ -207,6 +212,7 @@ func (m *Monitor) recentLinks() Links {
 func (m *Monitor) freeClients() {
 	before := m.silentFor
 	m.silentFor = map[cluster.BrokerEpoch]int{}
+	stagger := m.stagger()
 	for _, found := range m.view.Verdict {
 		if found.Full {
 			continue
@@ -215,8 +221,8 @@ func (m *Monitor) freeClients() {
 		m.silentFor[found.Epoch] = ticks
 		if found.Broker == m.self {
 			m.out.FreeClients = ticks == settled
-		} else if found.Cause() == journal.Silent && ticks == settled+m.stagger() {
-			m.out.FreeReaders = true
+		} else if found.Cause() == journal.Silent && ticks == settled+stagger {
+			m.out.FreeReaders = append(m.out.FreeReaders, found.Broker)
 		}
 	}
 }
@@ -226,7 +232,7 @@ func (m *Monitor) freeClients() {
 func (m *Monitor) stagger() int {
 	lower := 0
 	for _, b := range m.view.Brokers {
-		if b.ID < m.self && m.view.Verdict.Of(b.Epoch) == nil {
+		if b.ID < m.self && !m.view.names(b.Epoch) {
 			lower++
 		}
 	}
@@ -247,10 +253,13 @@ func (m *Monitor) tellController(now time.Time) {
 		m.namedAt = now
 	}
 	mayBeDeposed := now.Before(m.namedAt.Add(m.timeout))
-	if !next.equal(&m.told) && !mayBeDeposed {
-		m.told = next
+	if mayBeDeposed {
+		return
+	}
+	if !next.equal(&m.told) {
 		m.out.Summary = new(next)
 	}
+	m.told = next
 }
 
 // replaceController gives the role to a broker with the fewest broken links: leaders change their ISRs only through a
@@ -268,7 +277,7 @@ func (m *Monitor) replaceController(now time.Time) {
 			m.out.Useless = append(m.out.Useless, found.Epoch)
 		}
 	}
-	if len(m.links) == 0 || !v.bestController(m.self) {
+	if m.links.Len() == 0 || !v.bestController(m.self) {
 		return
 	}
 	for _, b := range v.Brokers {
@@ -286,7 +295,7 @@ func (m *Monitor) replaceController(now time.Time) {
 // has reported itself counts as soon as it has settled. Those that only others have reported count after 3 s.
 func (m *Monitor) hasWorseLinks(id cluster.BrokerID) bool {
 	mayControl := id == m.local.Controller || m.local.Untold
-	admitted := slices.ContainsFunc(m.links, func(link journal.Silence) bool { return link.Witness == id })
+	admitted := m.links.ends[id].asWitness > 0
 	due := admitted || m.brokenFor >= longest
 	return mayControl && due && m.links.Count(id) > m.view.Links.Count(m.self)
 }

@@ -75,8 +75,8 @@ func TestAStallOfSharedStorageExcludesNoBroker(t *testing.T) {
 func TestFollowersAloneShowOnlyBrokenLinks(t *testing.T) {
 	f := newFleet(t, 9)
 	f.stalled = func(follower, leader cluster.BrokerID) bool { return leader == f.at(follower).peers[WitnessesMax].ID }
-	if f.expect(2); len(f.view.Links) != 9 || f.at(1).reconnects != 1 {
-		t.Errorf("%d broken links, and %d new connections of a follower", len(f.view.Links), f.at(1).reconnects)
+	if f.expect(2); f.view.Links.Len() != 9 || f.at(1).reconnects != 1 {
+		t.Errorf("%d broken links, and %d new connections of a follower", f.view.Links.Len(), f.at(1).reconnects)
 	}
 	f.stalled = func(follower, leader cluster.BrokerID) bool {
 		return leader == 1 && slices.IndexFunc(f.at(follower).peers, func(p *Peer) bool { return p.ID == 1 }) >= WitnessesMax
@@ -136,11 +136,11 @@ func TestTheBestLinkedBrokerIsTheController(t *testing.T) {
 			got = append(got, f.controller)
 		}
 		told := &f.at(f.controller).told
-		if !slices.Equal(got, []cluster.BrokerID{1, test.soon, test.later}) || len(told.Links) != len(strings.Fields(test.links)) {
+		if !slices.Equal(got, []cluster.BrokerID{1, test.soon, test.later}) || told.Links.Len() != len(strings.Fields(test.links)) {
 			t.Errorf("without %s: the controllers are %v, and the last knows %v", test.links, got, told.Links)
 		}
 		f.cut = pairs("")
-		if f.run(2); len(told.Links) > 0 {
+		if f.run(2); told.Links.Len() > 0 {
 			t.Errorf("it still knows %v", told.Links)
 		}
 	}
@@ -157,7 +157,7 @@ func TestALinkIsSuspectFromItsReportUntilFollowersHaveCaughtUp(t *testing.T) {
 		{"23", longest, 1, 1}, {"", settled, 0, 1}, {"", longest, 0, 0},
 	} {
 		f.cut = pairs(step.cut)
-		if f.run(step.ticks); len(told.Links) != step.broken || len(told.RecentLinks) != step.suspect {
+		if f.run(step.ticks); told.Links.Len() != step.broken || told.RecentLinks.Len() != step.suspect {
 			t.Errorf("after step %d: %+v", i, told)
 		}
 	}
@@ -170,7 +170,7 @@ func TestEachNewBrokenLinkDelaysTheOthersForAWhile(t *testing.T) {
 		broken += " " + link
 		f.cut = pairs(broken)
 		f.run(settled - 2)
-		if m := f.at(1); m.brokenFor < longest && len(m.links) > 0 || m.brokenFor > longest+settled && len(m.links) == 0 {
+		if m := f.at(1); m.brokenFor < longest && m.links.Len() > 0 || m.brokenFor > longest+settled && m.links.Len() == 0 {
 			t.Fatalf("after %d ticks, these have settled: %v", m.brokenFor, m.links)
 		}
 	}

@@ -1,7 +1,9 @@
 package health
 
 import (
+	"cmp"
 	"slices"
+	"sort"
 
 	"understudy/internal/streaming/cluster"
 )
@@ -19,14 +21,25 @@ type Succession struct {
 	SurvivorEpoch    cluster.BrokerEpoch // a later process proves nothing: it may have lost its power with the silent one
 }
 
-// Order has the successions that a broker has seen.
+func (s Succession) compare(other Succession) int {
+	return cmp.Or(cmp.Compare(s.Silent, other.Silent), cmp.Compare(s.Survivor, other.Survivor), cmp.Compare(s.SurvivorEpoch, other.SurvivorEpoch))
+}
+
+// Order has the successions that a broker has seen, ordered by the silent broker.
 type Order []Succession
 
 // Outlasted reports whether a process that is in sync, by a partition's state, has survived a broker.
 func (o Order) Outlasted(id cluster.BrokerID, state *cluster.PartitionState) bool {
-	return slices.ContainsFunc(o, func(s Succession) bool {
-		return s.Silent == id && slices.Contains(state.ISR, s.Survivor) && !state.Predates(s.SurvivorEpoch)
+	return slices.ContainsFunc(o.After(id), func(s Succession) bool {
+		return slices.Contains(state.ISR, s.Survivor) && !state.Predates(s.SurvivorEpoch)
 	})
+}
+
+// After returns the successions of one silent broker.
+func (o Order) After(id cluster.BrokerID) Order {
+	from := sort.Search(len(o), func(i int) bool { return o[i].Silent >= id })
+	to := sort.Search(len(o), func(i int) bool { return o[i].Silent > id })
+	return o[from:to]
 }
 
 // watchedSuccession is known when it has lasted for settled ticks.
@@ -40,11 +53,11 @@ type watchedSuccession struct {
 
 // watchOrder lets a tick pass for the order of failures.
 func (m *Monitor) watchOrder() {
-	for _, link := range m.view.Links {
+	for _, link := range m.view.oneWay { // the others show life
 		s := Succession{Silent: link.Broker, Survivor: link.Witness, SurvivorEpoch: m.view.Broker(link.Witness).Epoch}
-		watched := slices.ContainsFunc(m.successions, func(w watchedSuccession) bool { return w.Succession == s })
+		at, watched := slices.BinarySearchFunc(m.successions, s, watchedSuccession.compare)
 		if !watched && m.sees(s) {
-			m.successions = append(m.successions, watchedSuccession{Succession: s})
+			m.successions = slices.Insert(m.successions, at, watchedSuccession{Succession: s})
 		}
 	}
 	for i := range m.successions {
@@ -79,7 +92,8 @@ func (m *Monitor) showsLife(s Succession) bool {
 
 // runs reports whether a broker is this one, or answers it.
 func (m *Monitor) runs(id cluster.BrokerID) bool {
-	return id == m.self || slices.ContainsFunc(m.peers, func(p *Peer) bool { return p.ID == id && m.hears(p) })
+	p := m.peerWith[id]
+	return id == m.self || (p != nil && m.hears(p))
 }
 
 func (m *Monitor) order() (known Order) {

@@ -1,11 +1,9 @@
 package health
 
 import (
-	"slices"
 	"time"
 
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/journal"
 )
 
 // The witnesses of a broker are the next WitnessesMax in the ring that run. So it has enough whichever others fail with
@@ -104,8 +102,11 @@ func (m *Monitor) watch(now time.Time, tick *Tick) {
 func (m *Monitor) observe(p *Peer, tick *Tick) {
 	// A link that stays broken says nothing new of the broker, and must not undo the damping of other links.
 	linksAreFresh := m.brokenFor < 2*settled
-	ofOtherWitness := func(link journal.Silence) bool { return link.Broker == p.ID && link.Witness != m.self }
-	p.reportedByOther = linksAreFresh && slices.ContainsFunc(m.view.Links, ofOtherWitness)
+	otherReporters := m.view.Links.Reporters(p.ID)
+	if !m.view.Links.Hears(m.self, p.ID) {
+		otherReporters--
+	}
+	p.reportedByOther = linksAreFresh && otherReporters > 0
 	p.tick(m.interval, tick.Late)
 
 	stalled := !p.silent && tick.Stalled(p.ID)
@@ -114,9 +115,9 @@ func (m *Monitor) observe(p *Peer, tick *Tick) {
 	}
 	p.stalled = stalled
 	// A peer that has never answered gets FirstAnswer to start, unless it says itself that no ping reaches it.
-	knownUnreachable := !p.heard && journal.Confirmed(m.view.Reports, p.Epoch)
+	knownUnreachable := !p.heard && m.view.about[p.Epoch].confirmed
 	p.unheard = p.silent || stalled || knownUnreachable
-	p.bystander = !p.near && m.view.Verdict.Of(p.Epoch) != nil
+	p.bystander = !p.near && m.view.names(p.Epoch)
 	if p.unheard || p.answer.Isolated {
 		p.downFor++
 	} else {

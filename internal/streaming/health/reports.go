@@ -23,6 +23,7 @@ func (m *Monitor) report(now time.Time, disk *Disk) {
 // reportPeers votes against the near peers that are down. Of a far one it only reports the link, if no verdict explains it.
 // Without the right to vote, it keeps the votes that it has cast, and only reports the links to other peers.
 func (m *Monitor) reportPeers(now time.Time) (reports []journal.Silence) {
+	var toPack []journal.Silence
 	votes := m.evidence.mayVote()
 	for i, p := range m.peers {
 		concerned := m.concerns(i, p, votes)
@@ -30,14 +31,18 @@ func (m *Monitor) reportPeers(now time.Time) (reports []journal.Silence) {
 		if p.silent {
 			report.Since = p.since
 		}
-		votedBefore := slices.ContainsFunc(m.reports, report.Same)
+		votedBefore := p.reported && slices.ContainsFunc(m.reports, report.Same)
 		report.Follower = !p.near || (!votes && !votedBefore)
 		before := p.reported
 		p.reported = concerned
 		if concerned && !before && p.heard {
 			p.reported = m.mayReport(now, p.Epoch)
 		}
-		if p.reported {
+		packed := p.reported && !p.near && m.view.mayPack
+		if packed || (votes && m.disputes(p)) {
+			toPack = append(toPack, report)
+		}
+		if p.reported && !packed {
 			reports = append(reports, report)
 		}
 		switch {
@@ -53,7 +58,19 @@ func (m *Monitor) reportPeers(now time.Time) (reports []journal.Silence) {
 				"broker", p.ID)
 		}
 	}
+	if len(toPack) > 0 {
+		reports = append(reports, journal.Pack(toPack))
+	}
 	return reports
+}
+
+// disputes reports whether a peer votes against this broker, and is not heard here either. In a large cluster, the witnesses
+// are only a sample: after a cut between two zones, most of them can be beyond it, although most brokers hear this one.
+func (m *Monitor) disputes(p *Peer) bool {
+	if len(m.peers) <= WitnessesMax || !m.view.mayPack || !p.unheard {
+		return false
+	}
+	return slices.ContainsFunc(m.view.about[m.local.Epoch].votes, func(vote *journal.Silence) bool { return vote.Witness == p.ID })
 }
 
 // concerns reports whether this broker has to report the peer at a place in its ring.
@@ -67,7 +84,7 @@ func (m *Monitor) concerns(place int, p *Peer, votes bool) bool {
 		return votes || p.reported
 	}
 	lasts := p.stalled || p.downFor >= ticksPerTimeout
-	return votes && lasts && m.view.Verdict.Of(p.Epoch) == nil
+	return votes && lasts && !m.view.names(p.Epoch)
 }
 
 // mayReport reports whether a failover would get its connections, or no peer is left to try. Another witness's report

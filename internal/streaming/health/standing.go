@@ -31,7 +31,6 @@ type Status struct {
 type position struct {
 	evidence evidence
 	standing cluster.Standing
-	pong     Answer
 	confirms *journal.UnresponsiveBroker // see confirmation
 
 	unpingedFor   int // ticks since the last ping of another broker
@@ -58,19 +57,13 @@ type evidence struct {
 	listedAt time.Time // the oldest of the near peers that answer; the time of the tick without any
 }
 
-// Pinged notes another broker's ping, and returns the answer.
-func (m *Monitor) Pinged() Answer {
-	m.unpingedFor = 0
-	return m.pong
-}
-
 // gatherEvidence lets a tick pass for the position.
 func (m *Monitor) gatherEvidence(now time.Time) {
 	e := evidence{connected: m.local.Connected, peers: len(m.peers), listedAt: now}
 	for _, p := range m.peers {
 		if p.unheard {
 			e.silent++
-			if m.view.Verdict.Of(p.Epoch) != nil {
+			if m.view.names(p.Epoch) {
 				e.reported++
 			}
 		} else if p.near && p.listedAt.Before(e.listedAt) {
@@ -116,7 +109,7 @@ func (m *Monitor) conclude() {
 		m.returning = min(m.returning, ticksPerTimeout)
 	}
 	status := m.status()
-	m.pong = Answer{Isolated: m.asksForReport(status.Standing), DiskHung: m.disk.hung}
+	m.out.Pong = Answer{Isolated: m.asksForReport(status.Standing), DiskHung: m.disk.hung}
 	if status.Standing != m.standing && max(status.Standing, m.standing) >= cluster.Isolated {
 		m.note(warning, "standing in the cluster changed", "from", m.standing, "to", status.Standing)
 	}
@@ -175,7 +168,7 @@ func (m *Monitor) contested() bool {
 	var cut []cluster.BrokerID
 	for _, p := range m.peers {
 		linkWorks := m.hears(p) && p.waited < m.timeout && m.view.Links.Hears(p.ID, m.self)
-		if !linkWorks && m.view.Verdict.Of(p.Epoch) == nil {
+		if !linkWorks && !m.view.names(p.Epoch) {
 			cut = append(cut, p.ID)
 		}
 	}
@@ -189,7 +182,7 @@ func (m *Monitor) staysExcluded() bool {
 	if m.standing != cluster.Excluded {
 		return false
 	}
-	if len(m.view.Ring(m.self)) == 0 {
+	if !slices.ContainsFunc(m.view.Brokers, func(b cluster.Broker) bool { return b.ID != m.self }) {
 		return m.disk.hung
 	}
 	return (m.confirms != nil || m.evidence.prompt == 0) && m.view.Reported(m.local.Epoch)

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"time"
 
 	"understudy/internal/streaming/cluster"
@@ -17,6 +18,20 @@ type View struct {
 	Brokers []cluster.Broker // ordered by id
 	Reports []journal.Silence
 	Summary
+
+	about   map[cluster.BrokerEpoch]findings
+	oneWay  []Link // see Links.oneWay
+	mayPack bool   // all brokers understand journal.Pack
+}
+
+// findings is what the reports say about one registration.
+type findings struct {
+	votes     []*journal.Silence // of other brokers that are registered, ordered by their ids
+	disk      *journal.Silence   // its own report of its disk
+	disputed  []cluster.BrokerID // it hears most brokers, but not these
+	confirmed bool               // it has stored a journal.Confirmation
+	reported  bool               // another broker does not hear it
+	named     bool               // it is unresponsive
 }
 
 // Summary is what the controller needs of a View.
@@ -31,25 +46,65 @@ type Summary struct {
 
 // Judge makes a view of the registrations and the reports.
 func Judge(brokers []cluster.Broker, reports []journal.Silence) *View {
-	v := &View{Brokers: brokers, Reports: reports, Summary: Summary{Verdict: verdictOn(brokers, reports)}}
-	for _, report := range reports {
-		if v.showsBrokenLink(report) {
-			v.Links = append(v.Links, report)
-		}
+	v := &View{Brokers: brokers, Reports: reports, about: map[cluster.BrokerEpoch]findings{}}
+	v.mayPack = !slices.ContainsFunc(brokers, func(b cluster.Broker) bool { return b.IgnoresPacked })
+	var links []Link
+	for i := range reports {
+		links = v.note(&reports[i], links)
 	}
+	v.Verdict = v.verdict()
+	for _, found := range v.Verdict {
+		about := v.about[found.Epoch]
+		about.named = !found.Full
+		v.about[found.Epoch] = about
+	}
+	responsive := func(id cluster.BrokerID) bool {
+		b := v.Broker(id)
+		return b != nil && !v.names(b.Epoch)
+	}
+	v.Links = NewLinks(slices.DeleteFunc(links, func(link Link) bool { return !responsive(link.Witness) || !responsive(link.Broker) })...)
+	v.oneWay = v.Links.oneWay()
 	return v
 }
 
-// showsBrokenLink reports whether one responsive broker reports the present registration of another.
-func (v *View) showsBrokenLink(report journal.Silence) bool {
-	responsive := func(b *cluster.Broker) bool { return b != nil && v.Verdict.Of(b.Epoch) == nil }
-	witness := v.Broker(report.Witness)
-	other := v.Broker(report.Broker)
-	if witness == other || !responsive(witness) || !responsive(other) {
-		return false
+// note adds a report to the findings, and appends its links to present registrations.
+func (v *View) note(report *journal.Silence, links []Link) []Link {
+	about := v.about[report.BrokerEpoch]
+	own := report.Witness == report.Broker
+	switch {
+	case own && report.Follower:
+		about.confirmed = true
+	case own:
+		about.disk = cmp.Or(about.disk, report)
+	case !report.Follower && v.Broker(report.Witness) != nil:
+		at, _ := slices.BinarySearchFunc(about.votes, report.Witness, func(vote *journal.Silence, id cluster.BrokerID) int {
+			return cmp.Compare(vote.Witness, id)
+		})
+		about.votes = slices.Insert(about.votes, at, report)
 	}
-	return other.Epoch == report.BrokerEpoch
+	about.reported = about.reported || !own
+	v.about[report.BrokerEpoch] = about
+	if b := v.Broker(report.Broker); !own && b != nil && b.Epoch == report.BrokerEpoch {
+		links = append(links, Link{report.Witness, b.ID})
+	}
+	if witness := v.Broker(report.Witness); witness != nil && report.Packed() {
+		ofWitness := v.about[witness.Epoch]
+		ofWitness.disputed = slices.AppendSeq(append(ofWitness.disputed, report.Broker), report.Others())
+		v.about[witness.Epoch] = ofWitness
+	}
+	for id := range report.Others() {
+		if b := v.Broker(id); b != nil && b.Epoch <= report.AsOf {
+			links = append(links, Link{report.Witness, id})
+			other := v.about[b.Epoch]
+			other.reported = true
+			v.about[b.Epoch] = other
+		}
+	}
+	return links
 }
+
+// names reports whether a registration is unresponsive.
+func (v *View) names(epoch cluster.BrokerEpoch) bool { return v.about[epoch].named }
 
 // equal reports whether the controller has no reason to look at another summary.
 func (s *Summary) equal(other *Summary) bool {
@@ -58,21 +113,28 @@ func (s *Summary) equal(other *Summary) bool {
 	return sameLinks && slices.EqualFunc(s.Verdict, other.Verdict, same) && slices.Equal(s.Order, other.Order)
 }
 
-// verdictOn decides which of the registered brokers, ordered by id, are unresponsive. All brokers and tools read
+// verdict decides which of the registered brokers are unresponsive. All brokers and tools read
 // the same reports, so they agree.
 //
 // A broker and its witnesses are a group, and a majority of the group must report it. So one witness is never
 // enough, and a broker that is cut off cannot depose the others. The broker's own Confirmation counts next to a
 // witness's report, so a verdict outlasts the restart of other witnesses. A broker's report of its own disk counts
-// alone.
+// alone. If it hears most brokers, and none of those that vote against it, the votes only show broken links.
 //
 // At most half of the brokers are unresponsive: with more, the cause is one that they share, and moving
 // leaders would only add to it. Disks that hang are the first to be left out for that. Brokers that confirm are the
 // last: they failed before the others. Full disks do not count: the controller judges them for each partition.
-func verdictOn(brokers []cluster.Broker, reports []journal.Silence) journal.Verdict {
+func (v *View) verdict() journal.Verdict {
+	brokers := v.Brokers
+	ours := 0 // Apache's brokers watch no other broker
+	for i := range brokers {
+		if brokers[i].Ours {
+			ours++
+		}
+	}
 	var silent, failed, full journal.Verdict
 	for i := range brokers {
-		found, named := judgeOne(&brokers[i], brokers, reports)
+		found, named := judgeOne(&brokers[i], v.about[brokers[i].Epoch], ours)
 		switch {
 		case !named:
 		case found.Full:
@@ -84,7 +146,7 @@ func verdictOn(brokers []cluster.Broker, reports []journal.Silence) journal.Verd
 			failed = append(failed, found)
 		}
 	}
-	confirming := slices.DeleteFunc(slices.Clone(silent), func(u journal.UnresponsiveBroker) bool { return !journal.Confirmed(reports, u.Epoch) })
+	confirming := slices.DeleteFunc(slices.Clone(silent), func(u journal.UnresponsiveBroker) bool { return !v.about[u.Epoch].confirmed })
 	for _, verdict := range []journal.Verdict{failed, silent, confirming} {
 		if 2*len(verdict) <= len(brokers) {
 			return slices.SortedFunc(slices.Values(slices.Concat(verdict, full)), func(a, b journal.UnresponsiveBroker) int { return int(a.Broker - b.Broker) })
@@ -94,42 +156,33 @@ func verdictOn(brokers []cluster.Broker, reports []journal.Silence) journal.Verd
 }
 
 // judgeOne decides whether a majority of its group reports a broker, or the broker itself reports its disk.
-func judgeOne(b *cluster.Broker, brokers []cluster.Broker, reports []journal.Silence) (_ journal.UnresponsiveBroker, named bool) {
-	voteOf := func(witness cluster.BrokerID) int {
-		return slices.IndexFunc(reports, func(r journal.Silence) bool { return r.Witness == witness && r.BrokerEpoch == b.Epoch && !r.Follower })
-	}
+func judgeOne(b *cluster.Broker, about findings, ours int) (_ journal.UnresponsiveBroker, named bool) {
 	silent := journal.UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, KeepsLeaders: !b.Ours}
 	var times []time.Time
-	witnesses := 0
-	for i := range brokers {
-		other := &brokers[i]
-		if other.ID == b.ID {
-			continue
-		}
-		if other.Ours { // Apache's brokers watch no other broker
-			witnesses++
-		}
-		if at := voteOf(other.ID); at >= 0 {
-			silent.Witnesses = append(silent.Witnesses, other.ID)
-			times = append(times, reports[at].Since)
-		}
+	for _, vote := range about.votes {
+		silent.Witnesses = append(silent.Witnesses, vote.Witness)
+		times = append(times, vote.Since)
+	}
+	witnesses := ours
+	if b.Ours {
+		witnesses--
 	}
 	group := min(witnesses, WitnessesMax) + 1
 	votes := len(silent.Witnesses)
-	if votes > 0 && journal.Confirmed(reports, b.Epoch) {
+	if votes > 0 && about.confirmed {
 		votes++
 	}
-	if 2*votes > group {
+	undisputed := slices.ContainsFunc(silent.Witnesses, func(id cluster.BrokerID) bool { return !slices.Contains(about.disputed, id) })
+	if 2*votes > group && undisputed {
 		// The first report may be from a witness that was cut off itself. This one completed the majority.
 		slices.SortFunc(times, time.Time.Compare)
 		silent.Since = times[min(group/2, len(times)-1)]
 		return silent, true
 	}
-	at := voteOf(b.ID)
-	if at < 0 {
+	disk := about.disk
+	if disk == nil {
 		return journal.UnresponsiveBroker{}, false
 	}
-	disk := &reports[at]
 	return journal.UnresponsiveBroker{
 		Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory, Replicas: disk.Full, Full: disk.Full != "",
 	}, true
@@ -137,7 +190,8 @@ func judgeOne(b *cluster.Broker, brokers []cluster.Broker, reports []journal.Sil
 
 // Broker returns a registration, or nil.
 func (v *View) Broker(id cluster.BrokerID) *cluster.Broker {
-	if at := slices.IndexFunc(v.Brokers, func(b cluster.Broker) bool { return b.ID == id }); at >= 0 {
+	at := sort.Search(len(v.Brokers), func(i int) bool { return v.Brokers[i].ID >= id })
+	if at < len(v.Brokers) && v.Brokers[at].ID == id {
 		return &v.Brokers[at]
 	}
 	return nil
@@ -152,37 +206,12 @@ func (v *View) Ring(self cluster.BrokerID) []cluster.Broker {
 }
 
 // Reported reports whether another broker says that it does not hear a registration.
-func (v *View) Reported(epoch cluster.BrokerEpoch) bool {
-	return slices.ContainsFunc(v.Reports, func(r journal.Silence) bool { return r.BrokerEpoch == epoch && r.Witness != r.Broker })
-}
+func (v *View) Reported(epoch cluster.BrokerEpoch) bool { return v.about[epoch].reported }
 
 // bestController reports whether no responsive broker of understudy has fewer broken links than this one.
 func (v *View) bestController(id cluster.BrokerID) bool {
 	own := v.Links.Count(id)
 	return own == 0 || !slices.ContainsFunc(v.Brokers, func(b cluster.Broker) bool {
-		return b.Ours && v.Verdict.Of(b.Epoch) == nil && v.Links.Count(b.ID) < own
+		return b.Ours && !v.names(b.Epoch) && v.Links.Count(b.ID) < own
 	})
-}
-
-// Links are the reports in which one responsive broker does not hear another.
-type Links []journal.Silence
-
-func (l Links) equal(other Links) bool { return slices.EqualFunc(l, other, journal.Silence.Same) }
-
-// Hears reports whether a broker gets answers from another.
-func (l Links) Hears(witness, other cluster.BrokerID) bool {
-	return !slices.ContainsFunc(l, func(link journal.Silence) bool { return link.Witness == witness && link.Broker == other })
-}
-
-// Cut reports whether one of two brokers does not hear the other.
-func (l Links) Cut(a, b cluster.BrokerID) bool { return !l.Hears(a, b) || !l.Hears(b, a) }
-
-// Count returns the number of links with a broker at one end.
-func (l Links) Count(id cluster.BrokerID) (count int) {
-	for i := range l {
-		if l[i].Witness == id || l[i].Broker == id {
-			count++
-		}
-	}
-	return count
 }

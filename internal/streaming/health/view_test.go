@@ -104,7 +104,11 @@ func TestSilenceBeginsWithTheReportThatCompletesTheMajority(t *testing.T) {
 func TestReportsOfFollowersAreNoVotes(t *testing.T) {
 	brokers := []cluster.Broker{{ID: 1, Epoch: 1, Ours: true}, {ID: 2, Epoch: 2, Ours: true}, {ID: 3, Epoch: 3, Ours: true}}
 	view := Judge(brokers, []journal.Silence{{Witness: 2, Broker: 1, BrokerEpoch: 1}, {Witness: 3, Broker: 1, BrokerEpoch: 1, Follower: true}})
-	if len(view.Verdict) != 0 || len(view.Links) != 2 {
+	if len(view.Verdict) != 0 || view.Links.Len() != 2 {
 		t.Errorf("%+v", view.Summary)
 	}
+}
+
+func verdictOn(brokers []cluster.Broker, reports []journal.Silence) journal.Verdict {
+	return Judge(brokers, reports).Verdict
 }

@@ -20,22 +20,21 @@ type Silence struct {
 	// Follower is set if the report only shows a broken link, and does not count for the verdict: it is not from one of the
 	// broker's witnesses, or from one that is cut off itself.
 	Follower bool `json:"follower,omitempty"`
+	// Also has the ids of more brokers beyond broken links, with commas. It means their registrations up to AsOf. See Pack.
+	Also string              `json:"also,omitempty"`
+	AsOf cluster.BrokerEpoch `json:"as_of_broker_epoch,omitempty"`
 }
 
 // Same reports whether two reports are the same znode.
 func (s Silence) Same(other Silence) bool {
-	return s.Witness == other.Witness && s.BrokerEpoch == other.BrokerEpoch && s.Full == other.Full && s.Follower == other.Follower
+	sameEnds := s.Witness == other.Witness && s.BrokerEpoch == other.BrokerEpoch
+	return sameEnds && s.Full == other.Full && s.Follower == other.Follower && s.Also == other.Also && s.AsOf == other.AsOf
 }
 
 // Confirmation is a broker's report that no ping has reached it since it was found silent. It has the form of a
 // broken link from the broker to itself, which older versions ignore.
 func Confirmation(id cluster.BrokerID, epoch cluster.BrokerEpoch) Silence {
 	return Silence{Witness: id, Broker: id, BrokerEpoch: epoch, Follower: true}
-}
-
-// Confirmed reports whether a registration's Confirmation is among the reports.
-func Confirmed(reports []Silence, epoch cluster.BrokerEpoch) bool {
-	return slices.ContainsFunc(reports, func(r Silence) bool { return r.BrokerEpoch == epoch && r.Witness == r.Broker && r.Follower })
 }
 
 // UnresponsiveBroker is a registered broker that must not lead, although its session lives. If its disk is full,

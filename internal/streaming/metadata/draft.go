@@ -92,8 +92,13 @@ func (d *draft) set(name string, partition int32, state *Partition) {
 	if missing := int(partition) + 1 - len(topic.Partitions); missing > 0 {
 		topic.Partitions = append(topic.Partitions, make([]*Partition, missing)...)
 	}
+	state.FormerLeader = cluster.NoBroker
 	if old := topic.Partitions[partition]; old != nil {
 		d.image.led[old.Leader]--
+		state.FormerLeader = old.FormerLeader
+		if old.Leader != state.Leader && old.Leader != cluster.NoBroker {
+			state.FormerLeader = old.Leader
+		}
 	} else {
 		d.image.partitionCount++
 		d.image.topicsVersion++

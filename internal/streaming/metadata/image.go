@@ -68,6 +68,8 @@ type Partition struct {
 	cluster.PartitionState
 	Replicas []cluster.BrokerID // in the order of preference
 	Offline  []cluster.BrokerID // replicas whose broker or log directory is down
+	// FormerLeader is the last other broker that this image has known as the leader, or NoBroker.
+	FormerLeader cluster.BrokerID
 }
 
 // ControllerID returns the id of the active controller, or NoBroker.

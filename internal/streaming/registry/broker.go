@@ -321,6 +321,11 @@ func CheckEndpoints(broker *cluster.Broker, others []cluster.Broker) error {
 // It leaves out brokers whose registration ends before it is read, and those with an unreadable
 // one, which it logs.
 func (r *Registry) Brokers(ctx context.Context, watch bool) ([]cluster.Broker, error) {
+	return r.BrokersBesides(ctx, nil, watch)
+}
+
+// BrokersBesides is Brokers for a caller that has some registrations, whose watches have not fired. It reads only the others.
+func (r *Registry) BrokersBesides(ctx context.Context, known []cluster.Broker, watch bool) ([]cluster.Broker, error) {
 	listing := r.Execute(ctx, nil, []Op{{Kind: OpChildren, Path: PathBrokerIDs, Watch: watch}})[0]
 	if errors.Is(listing.Err, ErrNoNode) && !watch {
 		return nil, nil
@@ -328,7 +333,24 @@ func (r *Registry) Brokers(ctx context.Context, watch bool) ([]cluster.Broker, e
 	if listing.Err != nil {
 		return nil, fmt.Errorf("list %s: %w", PathBrokerIDs, listing.Err)
 	}
-	return r.readBrokers(ctx, listing.Children, watch)
+	unread := map[string]bool{}
+	for _, name := range listing.Children {
+		unread[name] = true
+	}
+	var kept []cluster.Broker
+	for _, b := range known {
+		if name := strconv.Itoa(int(b.ID)); unread[name] {
+			kept = append(kept, b)
+			delete(unread, name)
+		}
+	}
+	brokers, err := r.readBrokers(ctx, slices.DeleteFunc(listing.Children, func(name string) bool { return !unread[name] }), watch)
+	if err != nil {
+		return nil, err
+	}
+	brokers = append(brokers, kept...)
+	sortBrokers(brokers)
+	return brokers, nil
 }
 
 func (r *Registry) readBrokers(ctx context.Context, names []string, watch bool) ([]cluster.Broker, error) {

@@ -80,6 +80,7 @@ type brokerExtension struct {
 	// controllers of earlier versions compare the logs after every restart, too.
 	UncleanStop    *bool               `json:"unclean_stop,omitempty"`
 	KnowsEligible  bool                `json:"knows_eligible,omitempty"`
+	KnowsPacked    bool                `json:"knows_packed_links,omitempty"`
 	FirstEpoch     cluster.BrokerEpoch `json:"first_broker_epoch,omitempty"`
 	EpochFloor     cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
 	OrphanedTopics []string            `json:"forgotten_topic_ids,omitempty"`
@@ -121,6 +122,7 @@ func EncodeBroker(broker *cluster.Broker, nowMs int64) []byte {
 	}
 	if broker.Ours {
 		doc.UncleanStop, doc.KnowsEligible = &broker.Ours, !broker.IgnoresEligible
+		doc.KnowsPacked = !broker.IgnoresPacked
 	}
 	return mustMarshal(doc)
 }
@@ -166,6 +168,7 @@ func DecodeBroker(id cluster.BrokerID, data []byte) (cluster.Broker, error) {
 	}
 	broker.Rack, broker.Ours, broker.Ancient = doc.Rack, doc.UncleanStop != nil, doc.Version < brokerVersion
 	broker.IgnoresEligible = broker.Ours && !doc.KnowsEligible
+	broker.IgnoresPacked = broker.Ours && !doc.KnowsPacked
 	broker.FirstEpoch, broker.EpochFloor, broker.LacksRecords = doc.FirstEpoch, doc.EpochFloor, doc.LacksRecords
 	if err := parseTopicIDs(&broker.OrphanedTopics, doc.OrphanedTopics); err != nil {
 		return broker, malformed(what, data, err)

@@ -20,6 +20,9 @@ func silencePath(report *journal.Silence) string {
 	if report.Full != "" { // other replicas make another report, which is stored before the old one is withdrawn
 		path += fmt.Sprintf("-%08x", crc32.ChecksumIEEE([]byte(report.Full)))
 	}
+	if report.Packed() { // likewise
+		path += fmt.Sprintf("-%08x", crc32.ChecksumIEEE(fmt.Append(nil, report.Also, "@", report.AsOf)))
+	}
 	if report.Follower {
 		path += "-follower"
 	}
@@ -50,16 +53,35 @@ func (r *Registry) WithdrawSilence(ctx context.Context, report *journal.Silence)
 
 // Silences returns all reports. To set a watch, it creates their parent if that is missing.
 func (r *Registry) Silences(ctx context.Context, watch bool) ([]journal.Silence, error) {
-	found, err := r.contents(ctx, PathSilences, watch)
+	return r.SilencesAfter(ctx, nil, watch)
+}
+
+// SilencesAfter is Silences for a caller that has an earlier result. Of the reports about other brokers, it reads only the
+// new ones.
+func (r *Registry) SilencesAfter(ctx context.Context, earlier []journal.Silence, watch bool) ([]journal.Silence, error) {
+	known := map[string]journal.Silence{}
+	for _, report := range earlier {
+		if report.Witness != report.Broker { // the same name can be about another directory now
+			known[silencePath(&report)] = report
+		}
+	}
+	var reports []journal.Silence
+	isNew := func(path string) bool {
+		report, old := known[path]
+		if old {
+			reports = append(reports, report)
+		}
+		return !old
+	}
+	found, err := r.someContents(ctx, PathSilences, watch, isNew)
 	if errors.Is(err, ErrNoNode) {
 		if !watch {
 			return nil, nil
 		}
 		if err = r.ensure(ctx, []string{pathOwn, PathSilences}); err == nil {
-			found, err = r.contents(ctx, PathSilences, watch)
+			found, err = r.someContents(ctx, PathSilences, watch, isNew)
 		}
 	}
-	var reports []journal.Silence
 	for _, node := range found {
 		var report journal.Silence
 		if json.Unmarshal(node.Data, &report) != nil || silencePath(&report) != node.path {

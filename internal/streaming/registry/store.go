@@ -302,10 +302,16 @@ type child struct {
 
 // contents reads the children of a znode. watch sets a watch on their list.
 func (r *Registry) contents(ctx context.Context, parent string, watch bool) ([]child, error) {
+	return r.someContents(ctx, parent, watch, func(string) bool { return true })
+}
+
+// someContents is contents for the children whose paths are wanted.
+func (r *Registry) someContents(ctx context.Context, parent string, watch bool, wanted func(path string) bool) ([]child, error) {
 	listing := r.Execute(ctx, nil, []Op{{Kind: OpChildren, Path: parent, Watch: watch}})[0]
 	if listing.Err != nil {
 		return nil, fmt.Errorf("list %s: %w", parent, listing.Err)
 	}
+	listing.Children = slices.DeleteFunc(listing.Children, func(name string) bool { return !wanted(parent + "/" + name) })
 	ops := make([]Op, len(listing.Children))
 	for i, name := range listing.Children {
 		ops[i] = Op{Kind: OpGet, Path: parent + "/" + name}

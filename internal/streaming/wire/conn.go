@@ -68,12 +68,13 @@ type conn struct {
 
 	lastTimer  atomic.Pointer[time.Timer]             // see Request.DisconnectIfLast
 	tied       atomic.Pointer[cluster.TopicPartition] // see Request.Tie
-	ending     atomic.Bool                            // see Request.Drain; no later request gets an answer
-	halfClosed atomic.Bool                            // nothing can be written any more; implies ending
-	drainable  atomic.Bool                            // see Request.Drainable
-	spared     atomic.Bool                            // others were disconnected since its last records
-	doubles    atomic.Bool                            // it has had an unrepeatable request
-	seesClose  bool                                   // the client reads even if it expects no answer; owned by the reader
+	interests  interests
+	ending     atomic.Bool // see Request.Drain; no later request gets an answer
+	halfClosed atomic.Bool // nothing can be written any more; implies ending
+	drainable  atomic.Bool // see Request.Drainable
+	spared     atomic.Bool // others were disconnected since its last records
+	doubles    atomic.Bool // it has had an unrepeatable request
+	seesClose  bool        // the client reads even if it expects no answer; owned by the reader
 	librdkafka atomic.Bool
 	understudy atomic.Bool // see Request.FromUnderstudy
 

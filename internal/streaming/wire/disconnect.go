@@ -29,6 +29,7 @@ func (c *conn) noteUse(request kmsg.Request) {
 	case *kmsg.FetchRequest:
 		if request.ReplicaID < 0 && request.ReplicaState.ID < 0 {
 			use = usedForReading
+			c.interests.noteFetch(request)
 		}
 	case *kmsg.ProduceRequest:
 		c.drainable.Store(request.Acks == 0 && c.seesClose)
@@ -44,7 +45,12 @@ func (c *conn) noteUse(request kmsg.Request) {
 		return
 	case *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest:
 		return
-	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.ListOffsetsRequest, *kmsg.OffsetForLeaderEpochRequest,
+	case *kmsg.MetadataRequest:
+		use = usedForQuestions
+		if c.use.Load() <= usedForReading {
+			c.interests.noteMetadata(request)
+		}
+	case *kmsg.FindCoordinatorRequest, *kmsg.ListOffsetsRequest, *kmsg.OffsetForLeaderEpochRequest,
 		*kmsg.GetTelemetrySubscriptionsRequest, *kmsg.PushTelemetryRequest:
 		use = usedForQuestions
 	}
@@ -86,18 +92,6 @@ func (r *Request) Tied(stays func(cluster.TopicPartition) bool) bool {
 func (c *conn) isTied(stays func(cluster.TopicPartition) bool) bool {
 	tp := c.tied.Load()
 	return tp != nil && stays(*tp)
-}
-
-// DisconnectReaders resets the connections on which consumers only read. That makes them ask for metadata, and
-// can neither repeat nor reorder a record. It does not wait.
-func (s *Server) DisconnectReaders() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for c := range s.mu.conns {
-		if c.use.Load() == usedForReading {
-			s.wait.Go(c.reset)
-		}
-	}
 }
 
 // Disconnect resets the connections of all clients, also those whose handler hangs, and does not wait. The server continues

@@ -18,14 +18,19 @@ const ClientID = "understudy-witness"
 
 // Pong completes the answer to a ping.
 func (w *Witness) Pong(response *kmsg.ApiVersionsResponse) *kmsg.ApiVersionsResponse {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if answer := w.mu.monitor.Pinged(); answer.Isolated {
-		response.ErrorCode = kerr.BrokerNotAvailable.Code
-	} else if answer.DiskHung {
-		response.ErrorCode = kerr.KafkaStorageError.Code
-	}
+	w.pinged.Store(true)
+	response.ErrorCode = int16(w.pong.Load())
 	return response
+}
+
+func codeOf(answer health.Answer) int16 {
+	switch {
+	case answer.Isolated:
+		return kerr.BrokerNotAvailable.Code
+	case answer.DiskHung:
+		return kerr.KafkaStorageError.Code
+	}
+	return 0
 }
 
 func (w *Witness) dial(ctx context.Context, d health.Dial) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"understudy/internal/coordination/zkclient"
@@ -16,14 +17,57 @@ import (
 // OnZkEvent handles a watch event of the broker's session, or an event without a path after a new session.
 // It does not block.
 func (w *Witness) OnZkEvent(event zkclient.Event) {
-	_, ofBroker := registry.BrokerOfPath(event.Path)
-	if ofBroker || event.Path == registry.PathBrokerIDs || event.Path == "" {
-		w.brokersRead.Store(false)
-	} else if event.Path != registry.PathSilences {
+	id, ofBroker := registry.BrokerOfPath(event.Path)
+	switch {
+	case event.Path == "":
+		w.outdated.all()
+	case event.Path == registry.PathBrokerIDs:
+		w.outdated.note()
+	case ofBroker:
+		w.outdated.note(id)
+	case event.Path != registry.PathSilences:
 		return
 	}
 	w.changed.Wake()
 }
+
+// outdated says which registrations have changed since they were read.
+type outdated struct {
+	mu      sync.Mutex
+	changes brokerChanges
+}
+
+type brokerChanges struct {
+	list bool // the list has to be read
+	all  bool // and so has each registration; otherwise only the new ones, and those in ids
+	ids  []cluster.BrokerID
+}
+
+func (o *outdated) note(ids ...cluster.BrokerID) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.changes.list = true
+	o.changes.ids = append(o.changes.ids, ids...)
+}
+
+func (o *outdated) all() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.changes = brokerChanges{list: true, all: true}
+}
+
+// take is called before the reading, so that an event during it is not lost.
+func (o *outdated) take() brokerChanges {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	changes := o.changes
+	o.changes = brokerChanges{}
+	return changes
+}
+
+// namesPerSecond bounds what a broker reads of the list of reports. Each change makes all brokers list them again, and a
+// cut between two zones has hundreds of changes in a moment.
+const namesPerSecond = 10_000
 
 // exchange stores this witness's reports, and reads those of all, whenever one of them changes.
 func (w *Witness) exchange(ctx context.Context) {
@@ -36,24 +80,23 @@ func (w *Witness) exchange(ctx context.Context) {
 		} else {
 			retry.Succeeded()
 		}
+		pause := (time.Duration(len(w.view.Load().Reports)) * time.Second / namesPerSecond).Truncate(time.Millisecond)
+		if pause > 0 {
+			background.Sleep(ctx, w.config.Runner, pause)
+		}
 	}
 }
 
 func (w *Witness) exchangeOnce(ctx context.Context) error {
 	store := w.config.Registry
 	before := w.view.Load()
-	brokers := before.Brokers
-	reports, err := store.Silences(ctx, true)
+	reports, err := store.SilencesAfter(ctx, before.Reports, true)
 	if err != nil {
 		return err
 	}
-	upToDate := w.brokersRead.Swap(true) // before the read, so that an event during it is not lost
-	if !upToDate {
-		brokers, err = store.Brokers(ctx, true)
-		if err != nil {
-			w.brokersRead.Store(false)
-			return err
-		}
+	brokers, err := w.readBrokers(ctx, before.Brokers)
+	if err != nil {
+		return err
 	}
 	w.view.Store(health.Judge(brokers, reports))
 	started := func(b cluster.Broker) bool {
@@ -78,4 +121,18 @@ func (w *Witness) exchangeOnce(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// readBrokers brings the registrations up to date.
+func (w *Witness) readBrokers(ctx context.Context, before []cluster.Broker) ([]cluster.Broker, error) {
+	changes := w.outdated.take()
+	if !changes.list {
+		return before, nil
+	}
+	known := slices.DeleteFunc(slices.Clone(before), func(b cluster.Broker) bool { return changes.all || slices.Contains(changes.ids, b.ID) })
+	brokers, err := w.config.Registry.BrokersBesides(ctx, known, true)
+	if err != nil {
+		w.outdated.all()
+	}
+	return brokers, err
 }

@@ -50,8 +50,12 @@ type Witness struct {
 	viewChanged queue.Signal
 	wanted      atomic.Pointer[[]journal.Silence] // this witness's reports
 	changed     queue.Signal                      // wanted, or something in the ensemble
-	brokersRead atomic.Bool                       // view has the present registrations
-	unreachable atomic.Int32                      // see Unreachable
+	outdated    outdated
+	unreachable atomic.Int32 // see Unreachable
+
+	// The answer to a ping takes no lock.
+	pinged atomic.Bool  // since the last tick
+	pong   atomic.Int32 // its error code
 
 	mu struct {
 		sync.Mutex
@@ -73,6 +77,7 @@ func New(config Config) *Witness {
 
 // Start begins to watch. The broker is registered.
 func (w *Witness) Start() {
+	w.outdated.all()
 	w.changed.Wake()
 	w.config.Runner.Go(w.exchange)
 	w.config.Runner.Go(w.watch)
@@ -128,6 +133,7 @@ func (w *Witness) watch(ctx context.Context) {
 		if !now.Before(due) {
 			tick = new(w.config.Broker.Observe())
 			tick.Late = runner.Now().Sub(due) > interval
+			tick.Pinged = w.pinged.Swap(false)
 		}
 		wasAlone := alone
 		status := w.step(ctx, now, tick)
@@ -149,6 +155,7 @@ func (w *Witness) step(ctx context.Context, now time.Time, tick *health.Tick) he
 		w.dropLocked(p)
 	}
 	w.mu.Unlock()
+	w.pong.Store(int32(codeOf(decision.Pong)))
 	if decision.Reports != nil {
 		w.wanted.Store(decision.Reports)
 		w.changed.Wake()

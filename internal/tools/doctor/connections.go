@@ -41,8 +41,14 @@ func CheckLinks(running []int32, unresponsive journal.Verdict, silences []journa
 		return slices.Contains(running, int32(id)) && !slices.ContainsFunc(unresponsive, func(u journal.UnresponsiveBroker) bool { return u.Broker == id })
 	}
 	for _, report := range silences {
-		if report.Witness != report.Broker && responsive(report.Witness) && responsive(report.Broker) {
-			found.add(Warning, fmt.Sprintf("Broker %d has got no answer from broker %d since %s.", report.Witness, report.Broker, admin.TimeText(report.Since)),
+		var unheard []int32
+		for _, id := range slices.AppendSeq([]cluster.BrokerID{report.Broker}, report.Others()) {
+			if id != report.Witness && responsive(id) {
+				unheard = append(unheard, int32(id))
+			}
+		}
+		if len(unheard) > 0 && responsive(report.Witness) {
+			found.add(Warning, fmt.Sprintf("Broker %d has got no answer from %s since %s.", report.Witness, admin.BrokerList(unheard), admin.TimeText(report.Since)),
 				"Check the network and the firewalls between the two. Replication between them may have stopped.").Kind = BrokenLink
 		}
 	}
