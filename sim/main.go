@@ -27,14 +27,14 @@ import (
 	"understudy/sim/streaming"
 )
 
-var worlds = []*engine.World{&streaming.World, &streaming.Guarantees, &streaming.Sequences, &streaming.Tiering, &streaming.Standby, &streaming.Orphans, &streaming.Aging, &coordination.World}
+var worlds = []*engine.World{&streaming.World, &streaming.Guarantees, &streaming.Large, &streaming.Sequences, &streaming.Tiering, &streaming.Standby, &streaming.Orphans, &streaming.Aging, &coordination.World}
 
 func main() {
 	seed := flag.Uint64("seed", 0, "run this seed, and print its trace")
 	shrink := flag.Bool("shrink", false, "with -seed: look for a short schedule that breaks the same invariant, and print its trace")
 	seeds := flag.Int("seeds", 0, "run this many seeds")
 	from := flag.Uint64("from", uint64(time.Now().UnixNano())%1_000_000_000, "the first of -seeds")
-	name := flag.String("world", "", "streaming, guarantees, sequences, tiering, standby, orphans, aging, coordination or all; default: streaming with -seed, all with -seeds")
+	name := flag.String("world", "", "streaming, guarantees, large, sequences, tiering, standby, orphans, aging, coordination or all; default: streaming with -seed, all with -seeds")
 	workers := flag.Int("workers", 2, "how many runs at the same time")
 	scale := flag.Float64("scale", 1, "how long a run is")
 	keepGoing := flag.Bool("keep-going", false, "run all seeds even if some fail")
@@ -78,7 +78,7 @@ func main() {
 		}
 	}
 	if !known {
-		fmt.Fprintf(os.Stderr, "sim: there is no world %q: -world is streaming, guarantees, sequences, tiering, standby, orphans, aging, coordination or all\n", *name)
+		fmt.Fprintf(os.Stderr, "sim: there is no world %q: -world is streaming, guarantees, large, sequences, tiering, standby, orphans, aging, coordination or all\n", *name)
 		os.Exit(2)
 	}
 	if !ok {

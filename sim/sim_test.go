@@ -13,6 +13,7 @@ import (
 var seeds = map[string]struct{ usual, long int }{
 	"streaming":    {usual: 16, long: 210},
 	"guarantees":   {usual: 16, long: 120},
+	"large":        {usual: 2, long: 20},
 	"sequences":    {usual: 200, long: 200}, // -enumerate has all
 	"tiering":      {usual: 4, long: 100},
 	"standby":      {usual: 4, long: 100},
@@ -25,6 +26,7 @@ var seeds = map[string]struct{ usual, long int }{
 var does = map[string]map[string]int{
 	"streaming":    {"records committed": 100, "acknowledged batches": 50, "logs moved": 2, "moments on a full disk": 5, "bytes removed by compaction": 100},
 	"guarantees":   {"records committed": 100, "mishaps": 1},
+	"large":        {"records committed": 1000, "mishaps": 4},
 	"sequences":    {"records committed": 100, "promised writes": 20},
 	"tiering":      {"records committed": 100, "local starts moved": 3, "remote reads": 2, "remote segments deleted": 1},
 	"standby":      {"records copied": 50, "acknowledged batches": 50},

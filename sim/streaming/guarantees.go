@@ -196,14 +196,24 @@ func (s *site) breakLinks() {
 		inside := func(id cluster.BrokerID) bool { return set>>(id-1)&1 == 1 }
 		splits := func(cut [2]node) bool { return inside(cluster.BrokerID(cut[0])) && inside(cluster.BrokerID(cut[1])) }
 		if 2*bits.OnesCount(set) > len(s.brokers) && !slices.ContainsFunc(cuts, splits) {
-			choices = append(choices, slices.DeleteFunc(s.promised(inside), func(p *partitionTruth) bool { return inSync(p, inside) < 2 }))
+			choices = append(choices, s.linkedAmong(inside))
 		}
 	}
 	s.cut(cuts, time.Hour)
 	s.Counts["mishaps"]++
+	s.expectOneOf(choices, fmt.Sprint("the cuts ", cuts))
+}
+
+// linkedAmong returns the partitions that must take writes if the links among some brokers work.
+func (s *site) linkedAmong(inside func(cluster.BrokerID) bool) []*partitionTruth {
+	return slices.DeleteFunc(s.promised(inside), func(p *partitionTruth) bool { return inSync(p, inside) < 2 })
+}
+
+// expectOneOf requires that the partitions of one majority take writes, after links have broken.
+func (s *site) expectOneOf(choices [][]*partitionTruth, after string) {
 	stalled := s.stalledAfter(linkBound)
 	at := slices.IndexFunc(choices, func(promised []*partitionTruth) bool { return !slices.ContainsFunc(promised, stalled) })
-	s.expect(choices[max(at, 0)], stalled, fmt.Sprint("the cuts ", cuts))
+	s.expect(choices[max(at, 0)], stalled, after)
 }
 
 // desert cuts a leader off from its followers, and from no other broker.

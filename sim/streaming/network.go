@@ -36,11 +36,11 @@ type node int
 
 const (
 	ensembleNode    node = 0
-	firstClient     node = 100
-	firstMember     node = 200
-	firstTransactor node = 300
-	firstConsumer   node = 400
-	standbyNode     node = 500 // all brokers of a standby, in its source's network
+	firstClient     node = 1000
+	firstMember     node = 2000
+	firstTransactor node = 3000
+	firstConsumer   node = 4000
+	standbyNode     node = 5000 // all brokers of a standby, in its source's network
 )
 
 var (
