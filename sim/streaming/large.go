@@ -19,12 +19,19 @@ var Large = engine.World{
 
 func (s *site) liveLarge() {
 	defer s.count()
+	s.renewStepLimit()
 	s.write(2 * time.Second)
 	for _, story := range []func(){s.killController, s.loseZone, s.cutZones, s.restartInTurn} {
 		story()
 		s.awaitFullISRs(time.Minute)
 		s.Counts["mishaps"]++
 	}
+}
+
+// renewStepLimit lets the limit of a small cluster's whole run count for each quarter of a second.
+func (s *site) renewStepLimit() {
+	s.Skip(0)
+	s.After(250*time.Millisecond, s.renewStepLimit)
 }
 
 func (s *site) killController() {

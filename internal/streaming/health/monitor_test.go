@@ -187,7 +187,7 @@ func TestTheFirstReportsOfASilenceMoveNothing(t *testing.T) {
 		f.cut = pairs(cut)
 		for range ticksPerTimeout {
 			f.run(1)
-			if links := f.at(f.controller).told.Links; f.controller != 1 || len(links) > 0 {
+			if links := f.at(f.controller).told.Links; f.controller != 1 || links.Len() > 0 {
 				t.Fatalf("without %s, the controller is %d, and acts on %v", cut, f.controller, links)
 			}
 		}
