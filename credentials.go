@@ -34,6 +34,10 @@ type credentials struct {
 }
 
 func newCredentials(config *Config, at *listening) (made credentials, err error) {
+	if len(config.Users) > 0 && config.Properties["listeners"] != "" {
+		return made, errors.New("users do not work with the setting listeners, which gets no generated credentials: " +
+			"remove that setting, and give SASL_PLAINTEXT or SASL_SSL in the option listeners")
+	}
 	if len(config.Users) > 0 && !at.any(usesSASL) {
 		return made, errors.New("users need a listener with SASL: add SASL_PLAINTEXT or SASL_SSL to the listeners")
 	}
@@ -41,8 +45,8 @@ func newCredentials(config *Config, at *listening) (made credentials, err error)
 		return made, nil
 	}
 	for _, key := range []string{
-		"advertised.listeners", "listener.security.protocol.map",
-		"inter.broker.listener.name", "security.inter.broker.protocol", "sasl.mechanism.inter.broker.protocol",
+		"listener.security.protocol.map", "inter.broker.listener.name",
+		"security.inter.broker.protocol", "sasl.mechanism.inter.broker.protocol",
 	} {
 		if _, given := config.Properties[key]; given {
 			return made, fmt.Errorf("%s: a cluster that generates credentials sets this key itself; remove it", key)

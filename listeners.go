@@ -41,8 +41,9 @@ const kafkaSetting = "the Kafka address"
 
 // listening is where the brokers listen, unless the property listeners says that.
 type listening struct {
-	host      string
-	listeners []Listener // with all fields, and a port for each broker
+	host       string
+	listeners  []Listener        // with all fields, and a port for each broker
+	advertised map[string]string // the entries of the property advertised.listeners, by listener
 }
 
 // newListening completes the listeners. It checks their ports, and ZooKeeper's, before any server starts.
@@ -60,6 +61,9 @@ func newListening(config *Config) (listening, error) {
 	l := listening{host: host, listeners: slices.Clone(config.Listeners)}
 	if _, given := config.Properties["listeners"]; given && len(l.listeners) > 0 {
 		return l, errors.New("the setting listeners has ports and protocols of its own: remove either it, or the options for those")
+	}
+	if err := checkSharedPorts(config); err != nil {
+		return l, err
 	}
 	if len(l.listeners) == 0 {
 		l.listeners = []Listener{{}}
@@ -87,7 +91,55 @@ func newListening(config *Config) (listening, error) {
 			}
 		}
 	}
+	if config.Properties["listeners"] == "" {
+		if err := l.advertise(config.Properties["advertised.listeners"]); err != nil {
+			return l, err
+		}
+	}
 	return l, taken.claim("the ZooKeeper address", config.ZooKeeper)
+}
+
+// advertise takes the entries of advertised.listeners. A listener without an entry keeps its own address.
+func (l *listening) advertise(value string) error {
+	var names []string
+	for _, one := range l.listeners {
+		names = append(names, one.Name)
+	}
+	l.advertised = map[string]string{}
+	for _, entry := range entriesOf(value) {
+		name, _, _ := strings.Cut(strings.ToUpper(entry), "://")
+		if !slices.Contains(names, name) || l.advertised[name] != "" {
+			return fmt.Errorf("advertised.listeners: cannot use %s: write NAME://host:port at most once for each of the listeners %s",
+				entry, strings.Join(names, ", "))
+		}
+		l.advertised[name] = entry
+	}
+	return nil
+}
+
+// checkSharedPorts returns an error for a fixed port in a setting that several brokers get.
+func checkSharedPorts(config *Config) error {
+	for _, key := range []string{"listeners", "advertised.listeners"} {
+		for _, entry := range entriesOf(config.Properties[key]) {
+			afterHost := strings.LastIndexByte(entry, ':') + 1
+			if number, _ := strconv.Atoi(entry[afterHost:]); number > 0 && config.Brokers > 1 {
+				return fmt.Errorf("%s: %d brokers cannot share port %d: write %s0, where 0 is each broker's own port",
+					key, config.Brokers, number, entry[:afterHost])
+			}
+		}
+	}
+	return nil
+}
+
+// entriesOf splits a value of listeners or advertised.listeners.
+func entriesOf(value string) []string {
+	var entries []string
+	for entry := range strings.SplitSeq(value, ",") {
+		if entry = strings.TrimSpace(entry); entry != "" {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
 }
 
 // name fills in the protocol and the name, and checks them.
@@ -149,7 +201,7 @@ func (l *listening) properties(index int) map[string]string {
 		if local {
 			host = "127.0.0.1" // it needs no lookup, and every machine has it
 		}
-		advertised = append(advertised, name+"://"+net.JoinHostPort(host, strconv.Itoa(number)))
+		advertised = append(advertised, cmp.Or(l.advertised[name], name+"://"+net.JoinHostPort(host, strconv.Itoa(number))))
 		mapped = append(mapped, name+":"+protocol)
 	}
 	for _, one := range l.listeners {
@@ -161,7 +213,7 @@ func (l *listening) properties(index int) map[string]string {
 		add(brokersListener, "SASL_PLAINTEXT", "127.0.0.1", 0)
 	}
 	values := map[string]string{"listeners": strings.Join(bound, ",")}
-	if local {
+	if local || len(l.advertised) > 0 {
 		values["advertised.listeners"] = strings.Join(advertised, ",")
 	}
 	if len(bound) > 1 || between != plaintext { // otherwise Kafka's defaults fit

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
@@ -66,6 +67,35 @@ func TestListenersHaveFixedPorts(t *testing.T) {
 	}
 }
 
+// The setting names two of three listeners, in another order, and not the one between the brokers.
+func TestGeneratedListenersAdvertiseAGivenHost(t *testing.T) {
+	longtest.Slow(t)
+	ports, err := port.Spare(2)
+	must.NoError(t, err)
+	cluster := start(t, Config{
+		Data: t.TempDir(), Brokers: 2,
+		Listeners:  []Listener{{Protocol: "SASL_SSL", Ports: ports}, {Protocol: "SSL"}, {}},
+		Properties: map[string]string{"advertised.listeners": "plaintext://localhost:0, SASL_SSL://localhost:0"},
+	})
+	must.NoError(t, cluster.CreateTopic(t.Context(), Topic{Name: "orders", Replicas: 2}))
+	must.NoError(t, cluster.KillBroker(2))
+	must.NoError(t, cluster.StartBroker(t.Context(), 2))
+	if want := []string{port.Local(ports[0]), port.Local(ports[1])}; !slices.Equal(cluster.Kafka(), want) {
+		t.Errorf("Kafka returns %v, not %v", cluster.Kafka(), want)
+	}
+	var got []string
+	for _, endpoint := range cluster.Endpoints() {
+		writer := client(t, endpoint.FranzGo(kgo.DefaultProduceTopic("orders"))...)
+		produce(t, writer, endpoint.Name)
+		metadata, err := kadm.NewClient(writer).BrokerMetadata(t.Context())
+		must.NoError(t, err)
+		got = append(got, endpoint.Name+" "+metadata.Brokers[0].Host)
+	}
+	if want := []string{"SASL_SSL localhost", "SSL 127.0.0.1", "PLAINTEXT localhost"}; !slices.Equal(got, want) {
+		t.Errorf("the brokers advertise %v, not %v", got, want)
+	}
+}
+
 func TestBrokersTakeTheNextPorts(t *testing.T) {
 	for _, c := range []struct{ given, want []int }{
 		{nil, []int{0, 0, 0}},
@@ -97,6 +127,18 @@ func TestMistakesInListenersAreNamed(t *testing.T) {
 		"sets this key itself":                     {Listeners: sasl, Properties: map[string]string{"inter.broker.listener.name": "A"}},
 		"users need a listener with SASL":          {Users: map[string]string{"alice": "secret"}},
 		`"alice" needs a name and a password`:      {Listeners: sasl, Users: map[string]string{"alice": ""}},
+
+		"users do not work with the setting listeners": {
+			Users: map[string]string{"alice": "secret"}, Properties: map[string]string{"listeners": "SASL_PLAINTEXT://localhost:0"},
+		},
+		"cannot share port 9011: write PLAINTEXT://127.0.0.1:0": {
+			Brokers: 3, Properties: map[string]string{"listeners": "PLAINTEXT://127.0.0.1:9011"},
+		},
+		"advertised.listeners: 2 brokers cannot share port 9011": {
+			Brokers: 2, Properties: map[string]string{"advertised.listeners": "PLAINTEXT://localhost:9011"},
+		},
+		"each of the listeners SASL_PLAINTEXT": {Listeners: sasl, Properties: map[string]string{"advertised.listeners": "SSL://localhost:0"}},
+		"cannot use PLAINTEXT://localhost:0":   {Properties: map[string]string{"advertised.listeners": "PLAINTEXT://127.0.0.1:0,PLAINTEXT://localhost:0"}},
 	} {
 		config.Data = t.TempDir()
 		if _, err := Start(t.Context(), config); err == nil || !strings.Contains(err.Error(), want) {

@@ -62,7 +62,8 @@ type Config struct {
 	Tier string
 	// Properties are added to every broker's configuration, with Kafka's keys. Those that keep records longer
 	// than the default, such as log.retention.ms=-1, stay with the data directory until a start gives another value.
-	// broker.id is the id of the first broker, and the others count on from it.
+	// broker.id is the id of the first broker, and the others count on from it. advertised.listeners needs only
+	// the listeners whose address it changes; port 0 in it is the port that each broker has bound.
 	Properties map[string]string
 	// Faults makes Provoke possible. The brokers are a little slower with it.
 	Faults bool
@@ -306,15 +307,20 @@ func (c *Cluster) brokerSettings(id int) (*config.Broker, []config.Warning, erro
 		"transaction.state.log.min.isr":            fmt.Sprint(min(2, c.config.Brokers)),
 		"group.initial.rebalance.delay.ms":         "0",
 	}
+	var generated map[string]string
 	if c.config.Properties["listeners"] == "" {
-		maps.Copy(values, c.listening.properties(id-c.firstID))
+		generated = c.listening.properties(id - c.firstID)
 	}
+	maps.Copy(values, generated)
 	key, dir := config.LogInto(datadir.LogDir(c.config.Data, id-c.firstID+1))
 	values[key] = dir
 	if c.config.Tier != "" {
 		maps.Copy(values, config.TierInto(c.config.Tier))
 	}
 	maps.Copy(values, c.config.Properties)
+	if len(c.listening.advertised) > 0 { // the property can leave listeners out
+		values["advertised.listeners"] = generated["advertised.listeners"]
+	}
 	c.credentials.addTo(values, c.listening.listeners)
 	if _, counted := c.config.firstID(); counted {
 		values["broker.id"] = strconv.Itoa(id)
