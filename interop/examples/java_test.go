@@ -67,6 +67,7 @@ func TestJava(t *testing.T) {
 	t.Run("only our jars", func(t *testing.T) {
 		p := newProjectFrom(t, "testdata/java/plain")
 		p.environment = append(p.environment, jars...)
+		p.run(`javap -v -cp "$API" understudy.UnderstudyCluster`, "major version: 52") // Java 8
 		p.run(`javac -Xlint:all -Werror -cp "$API" -d classes *.java`)
 		const java = `java -cp "classes:$API:$PROGRAM" `
 		p.run(java+"Busy", "50 starts of 1 program")
