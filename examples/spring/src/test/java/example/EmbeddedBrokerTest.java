@@ -23,8 +23,9 @@ import understudy.Understudy;
 @SpringBootTest
 @DirtiesContext // the application ends with this class, as its cluster does
 class EmbeddedBrokerTest {
-  // @EmbeddedKafka gives a topic two partitions.
-  @RegisterExtension static Understudy kafka = new Understudy().topic("orders", 2);
+  // @EmbeddedKafka gives a topic two partitions, also one that is created automatically.
+  @RegisterExtension
+  static Understudy kafka = new Understudy().setting("num.partitions", 2).topic("orders");
 
   @DynamicPropertySource
   static void connect(DynamicPropertyRegistry properties) {
@@ -38,6 +39,7 @@ class EmbeddedBrokerTest {
     /** Spring's helpers know the topics of the constructor. Its addTopics does not work. */
     @Bean
     EmbeddedKafkaBroker embeddedKafka() {
+      // Before spring-kafka 3.1, write: new EmbeddedKafkaBroker(1, true, 2, "orders")
       return new EmbeddedKafkaKraftBroker(1, 2, "orders") {
         @Override
         public void afterPropertiesSet() {} // it starts no broker of its own
