@@ -71,16 +71,27 @@ func newListening(config *Config) (listening, error) {
 	if first != 0 && len(l.listeners[0].Ports) > 0 {
 		return l, fmt.Errorf("%s and the first listener both have a port: remove one", kafkaSetting)
 	}
+	for i := range l.listeners {
+		if err := l.listeners[i].name(l.listeners[:i]); err != nil {
+			return l, err
+		}
+	}
+	if config.Properties["listeners"] == "" {
+		if err := l.advertise(config.Properties["advertised.listeners"]); err != nil {
+			return l, err
+		}
+	}
 	taken := claimedPorts{}
 	for i := range l.listeners {
 		one := &l.listeners[i]
-		if err := one.name(l.listeners[:i]); err != nil {
-			return l, err
-		}
 		setting := "the ports of listener " + one.Name
 		if i == 0 && len(one.Ports) == 0 {
 			setting = kafkaSetting
 			one.Ports = []int{first}
+		}
+		if number := localPort(l.advertised[one.Name]); number > 0 && !slices.ContainsFunc(one.Ports, func(p int) bool { return p != 0 }) {
+			setting = "advertised.listeners" // on a free port, its clients would reach whatever else listens there
+			one.Ports = []int{number}
 		}
 		if one.Ports, err = portsOfAll(one.Ports, config.Brokers); err != nil {
 			return l, fmt.Errorf("%s: %w", setting, err)
@@ -89,11 +100,6 @@ func newListening(config *Config) (listening, error) {
 			if err := taken.claim(setting, net.JoinHostPort(host, strconv.Itoa(number))); err != nil {
 				return l, err
 			}
-		}
-	}
-	if config.Properties["listeners"] == "" {
-		if err := l.advertise(config.Properties["advertised.listeners"]); err != nil {
-			return l, err
 		}
 	}
 	return l, taken.claim("the ZooKeeper address", config.ZooKeeper)
@@ -115,6 +121,17 @@ func (l *listening) advertise(value string) error {
 		l.advertised[name] = entry
 	}
 	return nil
+}
+
+// localPort returns the port of an entry of advertised.listeners if its host is this machine, and otherwise 0.
+func localPort(entry string) int {
+	_, address, _ := strings.Cut(entry, "://")
+	host, text, _ := net.SplitHostPort(address)
+	if host != port.Localhost && !net.ParseIP(host).IsLoopback() {
+		return 0
+	}
+	number, _ := strconv.Atoi(text)
+	return number
 }
 
 // checkSharedPorts returns an error for a fixed port in a setting that several brokers get.

@@ -96,6 +96,18 @@ func TestGeneratedListenersAdvertiseAGivenHost(t *testing.T) {
 	}
 }
 
+func TestAnAdvertisedLocalPortIsBound(t *testing.T) {
+	longtest.Slow(t)
+	ports, err := port.Spare(1)
+	must.NoError(t, err)
+	properties := map[string]string{"advertised.listeners": "PLAINTEXT://" + port.Local(ports[0])}
+	cluster := start(t, Config{Data: t.TempDir(), Properties: properties})
+	must.NoError(t, client(t, cluster.Endpoints()[0].FranzGo()...).Ping(t.Context()))
+	if _, err := Start(t.Context(), Config{Data: t.TempDir(), Properties: properties}); err == nil || !strings.Contains(err.Error(), "advertised.listeners") {
+		t.Errorf("a second cluster with that port: %v", err)
+	}
+}
+
 func TestBrokersTakeTheNextPorts(t *testing.T) {
 	for _, c := range []struct{ given, want []int }{
 		{nil, []int{0, 0, 0}},

@@ -112,7 +112,7 @@ func listed(faults []understudy.ProvokedFault) []provokedFault {
 }
 
 func provoke(ctx context.Context, w http.ResponseWriter, r *http.Request, cluster *understudy.Cluster) {
-	fault, err := readFault(http.MaxBytesReader(w, r.Body, faultBytesMax), cluster)
+	fault, err := readFault(http.MaxBytesReader(w, r.Body, faultBytesMax), slices.Contains(cluster.BrokerIDs(), 0))
 	if err != nil {
 		respond(w, http.StatusBadRequest, failure(fmt.Errorf(`%w: send one JSON object, such as {"fault": "kill", "broker": 1}`, err)))
 		return
@@ -125,8 +125,8 @@ func provoke(ctx context.Context, w http.ResponseWriter, r *http.Request, cluste
 	respond(w, http.StatusOK, inJSON(provoked))
 }
 
-// readFault reads a fault in JSON.
-func readFault(from io.Reader, cluster *understudy.Cluster) (understudy.Fault, error) {
+// readFault reads a fault in JSON. Unless zeroIsBroker is set, broker 0 means any: some programs send all fields.
+func readFault(from io.Reader, zeroIsBroker bool) (understudy.Fault, error) {
 	var asked struct {
 		understudy.Fault
 		Broker    *int  `json:"broker"`
@@ -136,9 +136,9 @@ func readFault(from io.Reader, cluster *understudy.Cluster) (understudy.Fault, e
 	if err := decodeStrictly(from, &asked); err != nil {
 		return understudy.Fault{}, err
 	}
-	if asked.Broker != nil { // programs that send all fields have a 0 for any broker
+	if asked.Broker != nil {
 		asked.Fault.Broker = *asked.Broker
-		asked.OnlyBroker = slices.Contains(cluster.BrokerIDs(), 0)
+		asked.OnlyBroker = zeroIsBroker
 	}
 	if asked.Partition != nil { // programs that send all fields have a 0 without a topic
 		asked.Fault.Partition, asked.OnlyPartition = *asked.Partition, asked.Topic != ""

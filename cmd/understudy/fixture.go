@@ -110,7 +110,7 @@ func (f *fixture) handle(ctx context.Context, line []byte) (result any, err erro
 	case string(verb) == "start":
 		return f.start(ctx, argument)
 	case string(verb) == "provoke":
-		fault, err := readFault(bytes.NewReader(argument), f.cluster)
+		fault, err := readFault(bytes.NewReader(argument), true)
 		if err != nil {
 			return nil, err
 		}

@@ -107,6 +107,7 @@ func TestFixtureReplacesAKilledLeader(t *testing.T) {
 		{`start {"brokers": 2, "topics": ["orders"], "settings": {"num.partitions": 2, "auto.create.topics.enable": false}}`, `{"result":{"kafka":"127.0.0.1:`},
 		{`start {}`, `only the first`},
 		{`provoke {"fault": "explode"}`, `explode`},
+		{`provoke {"fault": "drop", "broker": 0}`, `there is no broker 0`},
 		{`provoke {"fault": "kill", "topic": "orders", "partition": 1}`, `the leader of orders-1`},
 		{`heal`, `{"result":null}`},
 		{`faults`, `{"result":[]}`},
