@@ -43,7 +43,7 @@ func (l *Log) readCopy() error {
 	case len(damaged) > 0:
 		return damaged[0].cause
 	}
-	if err := l.readSegmentsOfCopy(); err != nil {
+	if err := l.readSegments(); err != nil {
 		return err
 	}
 	last, wanted := l.lastPosition().index, max(l.NewestSnapshot().Index, l.hardState.commit)
@@ -56,14 +56,6 @@ func (l *Log) readCopy() error {
 	return l.checkBase(l.NewestSnapshot())
 }
 
-func (l *Log) readSegmentsOfCopy() error {
-	numbers, err := l.listSegments()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return l.readSegments(numbers)
-}
-
 // refuseForeign returns an error for a directory that has no identity but data. A first start that
 // was interrupted leaves a log without content. If the log is damaged, the error says that, too.
 func refuseForeign(fsys vfs.FS, dir string) error {
@@ -74,7 +66,7 @@ func refuseForeign(fsys vfs.FS, dir string) error {
 	l := newCopy(fsys, dir)
 	defer func() { _ = l.Abandon() }()
 	foreign := fmt.Errorf("wal: %s holds a log but no %s; restore that file or choose an empty directory", dir, IdentityFile)
-	if err := l.readSegmentsOfCopy(); err != nil || l.hardState != (hardState{}) || l.lastPosition() != (entryID{}) {
+	if err := l.readSegments(); err != nil || l.hardState != (hardState{}) || l.lastPosition() != (entryID{}) {
 		return errors.Join(foreign, err)
 	}
 	return nil

@@ -12,6 +12,7 @@
 //	DIR/.lock                         fcntl lock, held while the log is open
 //	DIR/log/SEQUENCE.wal              segments
 //	DIR/log/owner                     the same number as in the identity, and its checksum
+//	DIR/log/end                       how far the log has gone: see endFile
 //	DIR/snapshot/INDEX.snapshot       the tree at exactly that index
 //	DIR/**/*.tmp                      incomplete; removed at start
 //
@@ -43,6 +44,10 @@
 //
 // A segment gets its name when its first frame is durable. So a segment without that frame is
 // corruption: it was emptied or zeroed, and may have had acknowledged entries.
+//
+// A file that has lost its end can look like a torn write, or like a whole log. So the log must have
+// every frame that it had at the last start or clean stop. Zeros in the place of a later frame are
+// corruption if endFile knows that the frame was durable.
 //
 // If the frame with the missing number is further back in the file, it was written to the wrong
 // place. That is corruption, too. Open syncs the files that it finds before their content counts,

@@ -232,12 +232,18 @@ func (e *refusedError) Error() string { return e.cause.Error() }
 func looksTorn(tail []byte, base int64) bool {
 	_, n, ok := parseFrameHeader(tail)
 	switch {
-	case len(tail) < frameHeader, ok && frameHeader+n > len(tail): // the file ends inside the frame
+	case endsInFrame(tail):
 		return true
 	case ok && frameHeader+n < len(tail): // the next frame was begun, so this one was durable
 		return false
 	}
 	return hasZeroSector(tail, base)
+}
+
+// endsInFrame reports whether the file ends inside the frame with which tail begins.
+func endsInFrame(tail []byte) bool {
+	_, n, ok := parseFrameHeader(tail)
+	return len(tail) < frameHeader || ok && frameHeader+n > len(tail)
 }
 
 // hasZeroSector searches for a sector of zeros, or the part of one that is in data. A file system

@@ -56,11 +56,13 @@ type Log struct {
 	storing sync.Mutex // held while the identity is written; taken before identity's lock
 
 	// Owned by the writer (Append, InstallSnapshot, Close): the segment being written, the
-	// next frame's number, the durable hard state and a buffer.
+	// next frame's number, the durable hard state, a buffer, and endFile with its content.
 	active    *segment
 	sequence  uint64
 	hardState hardState
 	buffer    []byte
+	end       logEnd
+	endFile   vfs.File
 
 	latestTerm atomic.Uint64 // of hardState, for other goroutines
 	failed     error
@@ -142,6 +144,9 @@ func (l *Log) Append(writes []Write) error {
 	}
 	if err := l.writeFrame(frame); err != nil {
 		return l.fail(err)
+	}
+	if l.active.size%endEveryBytes < int64(len(frame)) {
+		_ = l.writeEnd() // the older numbers are still true
 	}
 	return nil
 }
@@ -476,6 +481,7 @@ func (l *Log) Close() error {
 		if err := l.writeFrame(frame); !vfs.IsFull(err) { // only the commit index is new, as before a crash
 			errs = append(errs, err)
 		}
+		errs = append(errs, l.settle())
 	}
 	return errors.Join(append(errs, l.Abandon())...)
 }
@@ -493,6 +499,10 @@ func (l *Log) Abandon() error {
 		errs = append(errs, s.file.Close())
 	}
 	l.mu.segments = nil
+	if l.endFile != nil {
+		errs = append(errs, l.endFile.Close())
+		l.endFile = nil
+	}
 	if l.lock != nil {
 		errs = append(errs, l.lock.Close())
 		l.lock = nil

@@ -33,7 +33,11 @@ func Open(o Options) (*Log, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if err := l.open(o); err != nil {
+	err := l.open(o)
+	if err == nil {
+		err = l.settle()
+	}
+	if err != nil {
 		_ = l.Abandon()
 		return nil, err
 	}
@@ -208,14 +212,11 @@ func (l *Log) replaceDamaged(damaged []damagedSnapshot) error {
 
 // recoverSegments replays the segments in order. The last one becomes the active one.
 func (l *Log) recoverSegments() error {
-	numbers, err := l.listSegments()
-	if err == nil {
-		err = l.readSegments(numbers)
-	}
-	if err == nil && len(numbers) == 0 && l.known {
+	err := l.readSegments()
+	if err == nil && l.active == nil {
 		err = l.explainMissingLog()
 	}
-	if err != nil || len(numbers) > 0 {
+	if err != nil || l.active != nil {
 		return err
 	}
 	frame := beginFrame(nil)
@@ -223,8 +224,11 @@ func (l *Log) recoverSegments() error {
 	return l.beginSegment(1, frame)
 }
 
-// explainMissingLog returns an error unless the log was set aside.
+// explainMissingLog returns an error unless this is the first start, or the log was set aside.
 func (l *Log) explainMissingLog() error {
+	if !l.known && l.end.settled == 0 {
+		return nil
+	}
 	mark, err := ReadRecovery(l.fs, l.dir)
 	if err == nil && mark == nil {
 		err = &CorruptionError{File: filepath.Join(l.dir, "log"), Cause: "all files of the log are missing"}
@@ -232,8 +236,15 @@ func (l *Log) explainMissingLog() error {
 	return err
 }
 
-func (l *Log) readSegments(numbers []uint32) error {
+func (l *Log) readSegments() error {
 	defer func() { l.buffer = nil }()
+	if err := l.readEnd(); err != nil { // first: the member of a copy may be writing
+		return err
+	}
+	numbers, err := l.listSegments()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
 	for i, number := range numbers {
 		if i > 0 && number != numbers[i-1]+1 {
 			return &CorruptionError{File: l.segmentPath(numbers[i-1] + 1), Cause: "the segment is missing"}
@@ -347,6 +358,9 @@ func (l *Log) replaySegment(s *segment, data []byte, first bool) (valid int, err
 // error for corruption.
 func (l *Log) checkTail(s *segment, data []byte, valid int, last bool) error {
 	tail := data[valid:]
+	if len(tail) == 0 && last {
+		return l.checkEnd(s, valid, false)
+	}
 	if len(tail) == 0 {
 		return nil
 	}
@@ -360,8 +374,8 @@ func (l *Log) checkTail(s *segment, data []byte, valid int, last bool) error {
 	if !last || !looksTorn(tail, int64(valid)) {
 		return corrupt
 	}
-	if l.copied {
-		return nil
+	if err := l.checkEnd(s, valid, !endsInFrame(tail)); err != nil || l.copied {
+		return err
 	}
 	l.logger.Warn("removed an incomplete write from the end of the raft log", "file", s.path, "offset", valid, "bytes", len(tail), "cause", fmt.Sprint(cause))
 	if err := s.file.Truncate(int64(valid)); err != nil {
