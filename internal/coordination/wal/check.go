@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 
 	"understudy/internal/platform/vfs"
 )
@@ -18,11 +19,11 @@ func IsDirectory(fsys vfs.FS, dir string) bool {
 func Check(fsys vfs.FS, dir string) (damaged []*CorruptionError, err error) {
 	l := &Log{snapshots: snapshots{fs: fsys, dir: dir}}
 	indexes, err := l.listSnapshots()
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // Rehearse names what is missing
 		return nil, err
 	}
 	segments, err := l.listSegments()
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	_, identity := readIdentity(fsys, identityPath(dir))
@@ -44,6 +45,47 @@ func Check(fsys vfs.FS, dir string) (damaged []*CorruptionError, err error) {
 		}
 	}
 	return damaged, nil
+}
+
+// Rehearse returns the error that Open would have for the files of a directory together, such as for a missing one. It changes
+// nothing. The member can run, and the directory can be empty.
+func Rehearse(fsys vfs.FS, dir string) error {
+	l := newCopy(fsys, dir)
+	defer func() { _ = l.Abandon() }()                        // nothing was written
+	if err := l.rehearse(); !errors.Is(err, fs.ErrNotExist) { // otherwise a running member has removed a file since
+		return err
+	}
+	return nil
+}
+
+func (l *Log) rehearse() error {
+	identity, err := readIdentity(l.fs, identityPath(l.dir))
+	l.known = err == nil
+	if errors.Is(err, fs.ErrNotExist) {
+		err = refuseForeign(l.fs, l.dir)
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := checkOwner(l.fs, l.dir, identity.Log, 0); err != nil {
+		return err
+	}
+	if _, err := ReadMembers(l.fs, l.dir); err != nil {
+		return err
+	}
+	if err := l.readSegments(); err != nil {
+		return err
+	}
+	if l.active == nil {
+		return l.explainMissingLog()
+	}
+	// After the log: a running member stores a snapshot before it removes the entries.
+	if _, err := l.findSnapshot(); err != nil {
+		if _, missing := l.fs.Stat(filepath.Join(l.dir, "snapshot")); missing == nil {
+			return err
+		}
+	}
+	return l.checkBase(l.NewestSnapshot())
 }
 
 // checkSegment checks the frames of one segment. The last one may end with a frame that is being

@@ -21,12 +21,25 @@ func diagnoseMemberData(dir string, denied unreadable) (Findings, error) {
 		found.add(Critical, fmt.Sprintf("%s is damaged: %v.", path, damage),
 			"If all other members run, start this one with an empty dataDir that has only myid: it copies their state. Otherwise restore a backup.")
 	}
-	if wal.IsDirectory(vfs.OS(), dir) {
+	reportFile := func(file *wal.CorruptionError) { report(file.File, fmt.Errorf("byte %d: %s", file.Offset, file.Cause)) }
+	isOurs := wal.IsDirectory(vfs.OS(), dir)
+	if isOurs {
 		damaged, err := wal.Check(vfs.OS(), dir)
 		for _, file := range damaged {
-			report(file.File, fmt.Errorf("byte %d: %s", file.Offset, file.Cause))
+			reportFile(file)
 		}
-		return found, err
+		if err != nil || len(found) > 0 {
+			return found, err
+		}
+	}
+	err := wal.Rehearse(vfs.OS(), dir)
+	if file, isDamage := errors.AsType[*wal.CorruptionError](err); isDamage {
+		reportFile(file)
+	} else if err != nil && !errors.As(err, new(*fs.PathError)) { // other checks name the files that cannot be read
+		found.addRefusal(err)
+	}
+	if isOurs || len(found) > 0 {
+		return found, nil
 	}
 	if imported := filepath.Join(dir, "import"); apache.Has(vfs.OS(), imported) { // a restored backup, until the next start
 		dir = imported
@@ -38,6 +51,6 @@ func diagnoseMemberData(dir string, denied unreadable) (Findings, error) {
 	if !apache.Has(vfs.OS(), dir) {
 		return nil, fmt.Errorf("%s is no log directory of a broker (log.dirs), and no dataDir of a coordinator", dir)
 	}
-	err := apache.Check(vfs.OS(), dir, report)
+	err = apache.Check(vfs.OS(), dir, report)
 	return found, err
 }
