@@ -60,7 +60,7 @@ func Last(fsys vfs.FS, dataDir, dataLogDir string) (last jute.Zxid, err error) {
 
 // Epoch returns the epoch that a server had reached when it stopped; 0 if it was alone.
 func Epoch(fsys vfs.FS, dataDir string) uint64 {
-	data, _ := vfs.ReadFile(fsys, filepath.Join(dataDir, versionDir, "currentEpoch"))
+	data, _ := vfs.ReadSmall(fsys, filepath.Join(dataDir, versionDir, "currentEpoch"))
 	epoch, _ := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 64)
 	return epoch
 }

@@ -175,7 +175,7 @@ func (c *Config) ofApache(fsys vfs.FS, dataDir, logDir string) (source, error) {
 
 // notedSources reads beginningFile. known is false if there is none: the directory is older than that.
 func (c *Config) notedSources() (noted map[string]string, known bool) {
-	data, err := vfs.ReadFile(cmp.Or(c.FS, vfs.OS()), filepath.Join(c.DataDir, beginningFile))
+	data, err := vfs.ReadSmall(cmp.Or(c.FS, vfs.OS()), filepath.Join(c.DataDir, beginningFile))
 	return noted, err == nil && json.Unmarshal(data, &noted) == nil
 }
 

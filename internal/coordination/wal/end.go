@@ -33,7 +33,7 @@ func (l *Log) endPath() string { return filepath.Join(l.dir, "log", endFile) }
 func (e logEnd) sum() uint32 { return sumOf([]uint64{e.settled, e.synced}) }
 
 func (l *Log) readEnd() error {
-	data, err := vfs.ReadFile(l.fs, l.endPath())
+	data, err := vfs.ReadSmall(l.fs, l.endPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

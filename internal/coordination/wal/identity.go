@@ -151,7 +151,7 @@ func ReadIncarnation(fsys vfs.FS, dir string) (uint64, error) {
 
 func readIdentity(fsys vfs.FS, path string) (identityRecord, error) {
 	var record identityRecord
-	data, err := vfs.ReadFile(fsys, path)
+	data, err := vfs.ReadSmall(fsys, path)
 	if err != nil {
 		return record, err
 	}

@@ -106,7 +106,7 @@ func (l *Log) storeInMembers(path string, text []byte, by string) error {
 }
 
 func readSummed(fsys vfs.FS, path string) ([]byte, error) {
-	data, err := vfs.ReadFile(fsys, path)
+	data, err := vfs.ReadSmall(fsys, path)
 	if err != nil {
 		return nil, err
 	}

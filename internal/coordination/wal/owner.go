@@ -15,7 +15,7 @@ const ownerFile = "owner"
 
 // readOwner returns the number in the folder of the log, 0 if there is none.
 func readOwner(fsys vfs.FS, dir string) (uint64, error) {
-	data, err := vfs.ReadFile(fsys, filepath.Join(dir, "log", ownerFile))
+	data, err := vfs.ReadSmall(fsys, filepath.Join(dir, "log", ownerFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}

@@ -31,7 +31,7 @@ type Recovery struct {
 // ReadRecovery returns the mark of a directory, or nil if there is none. A damaged mark counts as
 // one without a term, so that the others are asked again.
 func ReadRecovery(fsys vfs.FS, dir string) (*Recovery, error) {
-	data, err := vfs.ReadFile(fsys, filepath.Join(dir, RecoveryFile))
+	data, err := vfs.ReadSmall(fsys, filepath.Join(dir, RecoveryFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

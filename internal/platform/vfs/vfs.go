@@ -68,6 +68,40 @@ func ReadFile(fsys FS, path string) ([]byte, error) {
 	return ReadAll(f)
 }
 
+// SmallBytes is more than any file has that is small by nature, and the first step of ReadWhile.
+const SmallBytes = 256 << 10
+
+// ReadSmall reads a file that is small by nature. Of a larger one, which is damaged, it returns the beginning.
+func ReadSmall(fsys FS, path string) ([]byte, error) {
+	return ReadWhile(fsys, path, func([]byte, int64) bool { return false })
+}
+
+// ReadWhile reads a file in steps that double, so that memory follows its valid content and not its size. After each step
+// but the last, mayBeValid gets the bytes so far, and the file's size. If it returns false, these bytes are the result, and the
+// caller's decoder finds the damage in them.
+func ReadWhile(fsys FS, path string, mayBeValid func(beginning []byte, size int64) bool) (data []byte, err error) {
+	f, err := fsys.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	for size := info.Size(); ; {
+		from := len(data)
+		end := int(min(size, max(SmallBytes, 2*int64(from))))
+		data = slices.Grow(data, end-from)[:end]
+		if n, err := f.ReadAt(data[from:], int64(from)); from+n < end {
+			return data[:from+n], err
+		}
+		if int64(end) == size || !mayBeValid(data, size) {
+			return data, nil
+		}
+	}
+}
+
 // ReadAll reads an open file from its beginning.
 func ReadAll(f File) ([]byte, error) { return ReadAllInto(nil, f) }
 

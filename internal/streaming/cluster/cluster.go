@@ -114,7 +114,7 @@ func ParseTopicID(text string) (TopicID, error) {
 	var id TopicID
 	raw, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(raw) != len(id) {
-		return id, fmt.Errorf("topic id %q is not 22 characters of URL-safe base64", text)
+		return id, fmt.Errorf("topic id %.40q is not 22 characters of URL-safe base64", text)
 	}
 	copy(id[:], raw)
 	return id, nil

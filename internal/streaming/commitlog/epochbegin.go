@@ -61,7 +61,7 @@ func decodeEpochBegin(data []byte) (EpochBegin, error) {
 	var version int
 	found := noEpochBegin
 	if _, err := fmt.Sscanf(content, "%d %d %d %d ", &version, &found.Epoch, &found.Before, &found.Start); err != nil || version != epochBeginVersion {
-		return noEpochBegin, fmt.Errorf("%q is not of format version %d", content, epochBeginVersion)
+		return noEpochBegin, fmt.Errorf("%.80q is not of format version %d", content, epochBeginVersion)
 	}
 	if found.Epoch < 0 || found.Before < cluster.NoLeaderEpoch || found.Before >= found.Epoch || found.Start < 0 {
 		return noEpochBegin, fmt.Errorf("invalid values: epoch %d, start offset %d, previous epoch %d", found.Epoch, found.Start, found.Before)
@@ -84,7 +84,7 @@ func (b *epochBegin) loadLocked(h *location) {
 		return
 	}
 	path := h.filePath(epochBeginName)
-	data, err := vfs.ReadFile(h.files.fs, path)
+	data, err := vfs.ReadSmall(h.files.fs, path)
 	b.latest = noEpochBegin
 	if err == nil {
 		b.latest, err = decodeEpochBegin(data)

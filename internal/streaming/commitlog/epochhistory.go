@@ -146,7 +146,7 @@ func (l *loader) loadHistory() {
 		return
 	}
 	path := l.location.filePath(epochHistoryName)
-	data, err := vfs.ReadFile(l.location.files.fs, path)
+	data, err := vfs.ReadSmall(l.location.files.fs, path)
 	size := len(data) - crc32.Size
 	if err == nil && (size < 0 || binary.BigEndian.Uint32(data[size:]) != crc32.Checksum(data[:size], castagnoli)) {
 		err = errors.New("wrong checksum")

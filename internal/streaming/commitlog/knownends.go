@@ -30,7 +30,7 @@ const (
 // takeKnownEnds reads the file and deletes it.
 func takeKnownEnds(d *logdir.Directory) knownEnds {
 	ends, path := knownEnds{}, filepath.Join(d.Path, knownEndsName)
-	data, err := vfs.ReadFile(d.FS, path)
+	data, err := vfs.ReadWhile(d.FS, path, func(beginning []byte, _ int64) bool { return int64(len(beginning)) < d.LogCount.Load()*knownEndSize })
 	if err != nil {
 		return nil
 	}

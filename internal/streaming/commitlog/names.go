@@ -73,7 +73,7 @@ func decodePartitionMetadata(data []byte) (cluster.TopicID, error) {
 		}
 	}
 	if version := values["version"]; version != "0" {
-		return cluster.TopicID{}, fmt.Errorf("version is %q, not 0", version)
+		return cluster.TopicID{}, fmt.Errorf("version is %.40q, not 0", version)
 	}
 	return cluster.ParseTopicID(values["topic_id"])
 }

@@ -49,7 +49,7 @@ func (l *Log) shrinkSnapshot(offset cluster.Offset) {
 		return
 	}
 	fsys, path := l.location.files.fs, l.location.filePath(offsetName(offset, snapshotSuffix))
-	old, err := vfs.ReadFile(fsys, path)
+	old, err := l.location.readSnapshot(offset)
 	if rest := producers.OnlyTransactions(old); err == nil && len(rest) < len(old) {
 		_ = vfs.ReplaceFile(fsys, path, rest, false)
 	}

@@ -101,6 +101,11 @@ func (ps *Producers) mayLack(id int64, refused error) (Damage, bool) {
 	return Damage{}, false
 }
 
+// readSnapshot reads the file of the producers' snapshot at an offset.
+func (h *location) readSnapshot(offset cluster.Offset) ([]byte, error) {
+	return vfs.ReadWhile(h.files.fs, h.filePath(offsetName(offset, snapshotSuffix)), producers.MayBeSnapshot)
+}
+
 // load builds the producers' state at the log's end, from the newest usable snapshot and the
 // batches after it.
 func (ps *Producers) load(end cluster.Offset) error {
@@ -110,7 +115,7 @@ func (ps *Producers) load(end cluster.Offset) error {
 	for len(ps.snapshots) > 0 {
 		newest := ps.snapshots[len(ps.snapshots)-1]
 		if newest <= end {
-			data, err := vfs.ReadFile(ps.location.files.fs, ps.location.filePath(offsetName(newest, snapshotSuffix)))
+			data, err := ps.location.readSnapshot(newest)
 			if err == nil {
 				err = ps.table.Restore(data, ps.location.nowMs())
 			}

@@ -92,7 +92,7 @@ const (
 )
 
 func (k *keeper) readScrubPosition() (p scrubPosition) {
-	data, _ := vfs.ReadFile(k.dir.FS, filepath.Join(k.dir.Path, scrubPositionName))
+	data, _ := vfs.ReadSmall(k.dir.FS, filepath.Join(k.dir.Path, scrubPositionName))
 	if _, err := fmt.Sscanf(string(data), scrubPositionFormat, &p.tp.Topic, &p.tp.Partition, &p.offset); err != nil {
 		return scrubPosition{}
 	}

@@ -139,7 +139,7 @@ func (l *Log) snapshotAt(base cluster.Offset) ([]byte, error) {
 	var table producers.Table
 	first := 0
 	for i := now.floor(base); i >= 0; i-- {
-		data, err := vfs.ReadFile(at.files.fs, at.filePath(offsetName(now.segments[i].base, snapshotSuffix)))
+		data, err := at.readSnapshot(now.segments[i].base)
 		if err != nil || table.Restore(data, at.nowMs()) != nil {
 			continue
 		}

@@ -36,24 +36,37 @@ func (list segmentList) encode() []byte {
 }
 
 // decodeSegmentList returns nil for a file that is damaged, or has another version.
-func decodeSegmentList(data []byte) (list segmentList) {
+func decodeSegmentList(data []byte) segmentList {
 	end := len(data) - crc32.Size
 	if end < 1 || data[0] != segmentListVersion || crc32.ChecksumIEEE(data[:end]) != binary.BigEndian.Uint32(data[end:]) {
 		return nil
 	}
-	for data = data[1:end]; len(data) > 0; {
+	if list, rest := decodeListed(data[1:end]); len(rest) == 0 {
+		return list
+	}
+	return nil
+}
+
+// decodeListed decodes entries up to the first one that is incomplete, or does not ascend.
+func decodeListed(data []byte) (list segmentList, rest []byte) {
+	for len(data) > 0 {
 		base, n := binary.Uvarint(data)
 		size, m := binary.Uvarint(data[max(n, 0):])
-		if n <= 0 || m <= 0 {
-			return nil
+		if n <= 0 || m <= 0 || len(list) > 0 && cluster.Offset(base) <= list[len(list)-1].base {
+			break
 		}
 		list, data = append(list, listedSegment{cluster.Offset(base), int64(size)}), data[n+m:]
 	}
-	return list
+	return list, data
+}
+
+func mayBeSegmentList(beginning []byte, _ int64) bool {
+	_, rest := decodeListed(beginning[1:])
+	return len(rest) < 2*binary.MaxVarintLen64
 }
 
 func readSegmentList(fsys vfs.FS, folder string) (segmentList, error) {
-	data, err := vfs.ReadFile(fsys, filepath.Join(folder, segmentListName))
+	data, err := vfs.ReadWhile(fsys, filepath.Join(folder, segmentListName), mayBeSegmentList)
 	return decodeSegmentList(data), err
 }
 

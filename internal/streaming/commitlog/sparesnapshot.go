@@ -38,9 +38,12 @@ func (l *loader) useSpareSnapshot() error {
 	at, base := l.location, l.published.segments[0].base
 	path := at.filePath(offsetName(base, snapshotSuffix))
 	whole := func(snapshot []byte) bool { return new(producers.Table).Restore(snapshot, 0) == nil }
-	own, _ := vfs.ReadFile(at.files.fs, path) // an unreadable one is not whole
-	spare, _ := vfs.ReadFile(at.files.fs, at.filePath(spareSnapshotName))
-	spare, fits := bytes.CutPrefix(spare, spareHeader(base))
+	own, _ := at.readSnapshot(base) // an unreadable one is not whole
+	header := spareHeader(base)
+	spare, _ := vfs.ReadWhile(at.files.fs, at.filePath(spareSnapshotName), func(beginning []byte, size int64) bool {
+		return producers.MayBeSnapshot(beginning[len(header):], size-int64(len(header)))
+	})
+	spare, fits := bytes.CutPrefix(spare, header)
 	switch {
 	case !fits || !whole(spare):
 		at.keepSpareSnapshot(base, own)

@@ -141,7 +141,7 @@ func (l *Log) writeTopicID(durable bool) error {
 
 func (l *loader) loadTopicID() {
 	path := l.location.filePath(partitionMetadataName)
-	data, err := vfs.ReadFile(l.location.files.fs, path)
+	data, err := vfs.ReadSmall(l.location.files.fs, path)
 	if err == nil {
 		l.log.topicID.id, err = decodePartitionMetadata(data)
 	}
@@ -155,7 +155,7 @@ func (l *loader) loadTopicID() {
 // The id of a bare log stays staged.
 func (l *loader) keepStagedTopicID() (kept bool, err error) {
 	fsys, path := l.location.files.fs, l.location.filePath(stagedMetadataName)
-	data, err := vfs.ReadFile(fsys, path)
+	data, err := vfs.ReadSmall(fsys, path)
 	if err != nil {
 		return false, err
 	}

@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 
-	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
@@ -160,7 +159,7 @@ func (a *txnAudit) collect(from, upTo cluster.Offset) error {
 // first batches.
 func (a *txnAudit) recallOpen(base cluster.Offset) {
 	var table producers.Table
-	data, err := vfs.ReadFile(a.location.files.fs, a.location.filePath(offsetName(base, snapshotSuffix)))
+	data, err := a.location.readSnapshot(base)
 	if err != nil || table.Restore(data, 0) != nil {
 		return
 	}

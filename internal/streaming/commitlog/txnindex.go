@@ -74,6 +74,13 @@ func decodeTxnIndex(data []byte, base cluster.Offset) ([]abortedEntry, error) {
 	return entries, nil
 }
 
+// mayBeTxnIndex checks the last two entries in the beginning of a file.
+func mayBeTxnIndex(beginning []byte, _ int64) bool {
+	end := len(beginning) - len(beginning)%txnIndexEntrySize
+	_, err := decodeTxnIndex(beginning[end-2*txnIndexEntrySize:end], 0)
+	return err == nil
+}
+
 // txnIndexPath returns the path of the segment's .txnindex. Aborted transactions are rare, so the
 // file is opened for each use and not kept in the cache.
 func (s *segment) txnIndexPath() string {
@@ -101,7 +108,7 @@ func (s *segment) abortedEntries() ([]abortedEntry, error) {
 	if !s.hasTxnIndex.Load() {
 		return nil, nil
 	}
-	data, err := vfs.ReadFile(s.files.fs, s.txnIndexPath())
+	data, err := vfs.ReadWhile(s.files.fs, s.txnIndexPath(), mayBeTxnIndex)
 	if kept := s.aborted.Load(); kept != nil {
 		return *kept, nil // the file that was read belongs to the segment that replaced this one
 	}

@@ -10,6 +10,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/platform/vfs"
 )
 
 // SavedSession is a broker's ZooKeeper session as the broker saves it on disk. Its next incarnation
@@ -63,7 +64,7 @@ func SaveSession(path string, session SavedSession) error {
 // LoadSession reads the file of SaveSession. ok is false if there is no file, or if it belongs to
 // another ensemble, cluster or broker.
 func LoadSession(path, servers, clusterID string, brokerID int32) (saved SavedSession, ok bool, err error) {
-	data, err := os.ReadFile(path)
+	data, err := vfs.ReadSmall(vfs.OS(), path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return saved, false, nil
 	}

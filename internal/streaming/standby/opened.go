@@ -1,9 +1,11 @@
 package standby
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"io/fs"
 	"path/filepath"
 
@@ -39,12 +41,16 @@ func (s *Standby) noteOpened(state *plan.State) {
 // lastOpened returns the latest of the copies. Without one, its Promotion is 0.
 func (s *Standby) lastOpened() (last plan.State) {
 	for dir := range s.Logs.Directories().Usable {
-		data, unread := vfs.ReadFile(dir.FS, filepath.Join(dir.Path, openedName))
+		data, unread := vfs.ReadWhile(dir.FS, filepath.Join(dir.Path, openedName), isUnfinishedJSON)
 		if state, err := plan.DecodeState(data); unread == nil && err == nil && state.Promotion > last.Promotion {
 			last = state
 		}
 	}
 	return last
+}
+
+func isUnfinishedJSON(beginning []byte, _ int64) bool {
+	return errors.Is(json.NewDecoder(bytes.NewReader(beginning)).Decode(new(json.RawMessage)), io.ErrUnexpectedEOF)
 }
 
 // load reads the role at the start, and writes a takeover back that the ensemble has forgotten.

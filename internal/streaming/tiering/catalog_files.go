@@ -8,6 +8,7 @@ import (
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/tiering/feed"
 )
 
 // hosts reports whether this broker has a replica of a partition, or is about to get one.
@@ -27,7 +28,7 @@ func catalogFile(dir string, shard int) string {
 
 func (c catalogFiles) Load(shard int) []byte {
 	for dir := range c.logs.Directories().Usable {
-		data, _ := vfs.ReadFile(dir.FS, catalogFile(dir.Path, shard)) // the topic has the same
+		data, _ := vfs.ReadWhile(dir.FS, catalogFile(dir.Path, shard), feed.MayBeSnapshot) // the topic has the same
 		return data
 	}
 	return nil

@@ -70,14 +70,14 @@ func DecodeCheckpoint(data []byte, fieldCount int, entry func(fields []string) e
 	}
 	lines := bufio.NewScanner(bytes.NewReader(data))
 	if !lines.Scan() || strings.TrimSpace(lines.Text()) != checkpointVersion {
-		return fmt.Errorf("version line is %q, not %s", lines.Text(), checkpointVersion)
+		return fmt.Errorf("version line is %.40q, not %s", lines.Text(), checkpointVersion)
 	}
 	if !lines.Scan() {
 		return errors.New("the line with the number of entries is missing")
 	}
 	announced, err := strconv.Atoi(strings.TrimSpace(lines.Text()))
 	if err != nil || announced < 0 {
-		return fmt.Errorf("number of entries is %q", lines.Text())
+		return fmt.Errorf("number of entries is %.40q", lines.Text())
 	}
 	count := 0
 	for lines.Scan() {
@@ -86,7 +86,7 @@ func DecodeCheckpoint(data []byte, fieldCount int, entry func(fields []string) e
 			return fmt.Errorf("line %d has %d fields, not %d", count+3, len(fields), fieldCount)
 		}
 		if err := entry(fields); err != nil {
-			return fmt.Errorf("line %d: %w", count+3, err)
+			return fmt.Errorf("line %d: %.160s", count+3, err.Error()) // it can quote a field
 		}
 		count++
 	}
@@ -102,11 +102,28 @@ func DecodeCheckpoint(data []byte, fieldCount int, entry func(fields []string) e
 // ReadCheckpoint reads a checkpoint's file. Apache's broker creates it empty before it writes the first
 // entry, so an empty file counts as a missing one.
 func ReadCheckpoint(fsys vfs.FS, path string) ([]byte, error) {
-	data, err := vfs.ReadFile(fsys, path)
+	data, err := vfs.ReadWhile(fsys, path, mayBeCheckpoint)
 	if err == nil && len(data) == 0 {
 		err = fs.ErrNotExist
 	}
 	return data, err
+}
+
+// mayBeCheckpoint reports whether entries are still missing after the beginning of a file, and its last whole line is one.
+func mayBeCheckpoint(beginning []byte, _ int64) bool {
+	const lineBytesMax = 1024
+	var version, announced int
+	_, err := fmt.Fscan(bytes.NewReader(beginning[:lineBytesMax]), &version, &announced)
+	last := strings.Split(string(beginning[len(beginning)-2*lineBytesMax:]), "\n")
+	if err != nil || len(last) < 3 || bytes.Count(beginning, []byte("\n"))-2 >= announced {
+		return false
+	}
+	fields := strings.Fields(last[len(last)-2])
+	if len(fields) < 2 {
+		return false
+	}
+	_, err = strconv.ParseInt(fields[len(fields)-1], 10, 64)
+	return err == nil
 }
 
 var errDamaged = errors.New("the checkpoint is corrupt")

@@ -118,7 +118,7 @@ func (d *Directory) make() error {
 }
 
 func (d *Directory) read() error {
-	data, err := vfs.ReadFile(d.FS, filepath.Join(d.Path, metaPropertiesName))
+	data, err := vfs.ReadSmall(d.FS, filepath.Join(d.Path, metaPropertiesName))
 	switch {
 	case err == nil:
 		if d.meta, err = decodeMetaProperties(data); err != nil {
@@ -302,7 +302,7 @@ func (d *Directory) checkIdentity(identity metaProperties) error {
 	}
 	path := filepath.Join(d.Path, metaPropertiesName)
 	if identity.clusterID != "" && d.meta.clusterID != "" && d.meta.clusterID != identity.clusterID {
-		return fmt.Errorf("log directory %s belongs to cluster %s, not to %s: choose another log.dirs or zookeeper.connect (see %s)",
+		return fmt.Errorf("log directory %s belongs to cluster %.80s, not to %s: choose another log.dirs or zookeeper.connect (see %s)",
 			d.Path, d.meta.clusterID, identity.clusterID, path)
 	}
 	if identity.brokerID != cluster.NoBroker && d.meta.brokerID != cluster.NoBroker && d.meta.brokerID != identity.brokerID {

@@ -26,7 +26,7 @@ func MadeByApache(fsys vfs.FS, dir string) bool {
 	if fsys == nil {
 		fsys = vfs.OS()
 	}
-	data, _ := vfs.ReadFile(fsys, filepath.Join(dir, metaPropertiesName)) // Open reports what cannot be read
+	data, _ := vfs.ReadSmall(fsys, filepath.Join(dir, metaPropertiesName)) // Open reports what cannot be read
 	return strings.Contains(string(data), "\n#")
 }
 
@@ -36,13 +36,13 @@ func decodeMetaProperties(data []byte) (metaProperties, error) {
 		return metaProperties{}, err
 	}
 	if version := values["version"]; version != "0" {
-		return metaProperties{}, fmt.Errorf("its format version is %q; only 0 (ZooKeeper mode) is known here", version)
+		return metaProperties{}, fmt.Errorf("its format version is %.40q; only 0 (ZooKeeper mode) is known here", version)
 	}
 	found := metaProperties{clusterID: values["cluster.id"], brokerID: cluster.NoBroker}
 	if text, ok := values["broker.id"]; ok {
 		id, err := strconv.ParseInt(text, 10, 32)
 		if err != nil || id < 0 {
-			return metaProperties{}, fmt.Errorf("its broker.id is %q", text)
+			return metaProperties{}, fmt.Errorf("its broker.id is %.40q", text)
 		}
 		found.brokerID = cluster.BrokerID(id)
 	}

@@ -86,6 +86,11 @@ func appendSnapshotEntry(out []byte, p *producer, batch Batch, txnFirst cluster.
 
 var errSnapshotSize = errors.New("its size does not fit its number of entries")
 
+// MayBeSnapshot reports whether a file has the size that its beginning announces.
+func MayBeSnapshot(beginning []byte, size int64) bool {
+	return len(beginning) >= snapshotHeaderSize && size == snapshotHeaderSize+int64(binary.BigEndian.Uint32(beginning[6:]))*snapshotEntrySize
+}
+
 // decodeProducers reads a .snapshot file.
 func decodeProducers(data []byte, nowMs int64) (map[int64]*producer, error) {
 	if len(data) < snapshotHeaderSize {

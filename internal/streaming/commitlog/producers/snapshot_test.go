@@ -26,6 +26,9 @@ func FuzzProducerSnapshot(f *testing.F) {
 			return
 		}
 		encoded := first.Snapshot()
+		if !MayBeSnapshot(encoded[:snapshotHeaderSize], int64(len(encoded))) {
+			t.Fatal("reading would stop after the header")
+		}
 		if err := second.Restore(encoded, 0); err != nil || !bytes.Equal(second.Snapshot(), encoded) {
 			t.Fatalf("a snapshot does not come back: %v", err)
 		}

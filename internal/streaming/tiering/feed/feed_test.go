@@ -73,6 +73,14 @@ func TestOnlyAWholeSnapshotOfTheSameTopicCounts(t *testing.T) {
 	if decodeSnapshot(cluster.TopicID{8}, data).next != 0 {
 		t.Error("the snapshot of another topic counts")
 	}
+	for end := 64; end < len(data); end += 1 + (len(data)-end)/100 {
+		if !MayBeSnapshot(data[:end], int64(len(data))) {
+			t.Fatalf("reading would stop after %d of %d bytes", end, len(data))
+		}
+	}
+	if MayBeSnapshot(append(data[:len(data):len(data)], make([]byte, 100)...), 1<<30) {
+		t.Error("reading would continue in zeros")
+	}
 	if data[len(data)/2] ^= 1; decodeSnapshot(id, data).next != 0 {
 		t.Error("a damaged snapshot counts")
 	}

@@ -66,6 +66,27 @@ func (s *shard) snapshot(id cluster.TopicID) []byte {
 	return kbin.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 
+// MayBeSnapshot reports whether the events in the beginning of a file have possible sizes.
+func MayBeSnapshot(beginning []byte, _ int64) bool {
+	const (
+		headerBytes   = 1 + 16 + 8 + 4
+		droppedBytes  = 16 + 4
+		eventBytesMax = 1 << 20
+	)
+	r := kbin.Reader{Src: beginning}
+	if header := r.Span(headerBytes); !r.Ok() || header[0] != snapshotVersion {
+		return false
+	}
+	for r.Span(int(r.Uint32()) * droppedBytes); len(r.Src) > 2*crc32.Size; { // the last four bytes can be the checksum
+		size := r.Uint32()
+		if size == 0 || size > eventBytesMax {
+			return false
+		}
+		r.Span(int(size))
+	}
+	return true
+}
+
 // decodeSnapshot returns an empty shard unless the snapshot is whole, and of the topic with this id.
 func decodeSnapshot(id cluster.TopicID, data []byte) *shard {
 	size := len(data) - crc32.Size
