@@ -115,14 +115,30 @@ func TestAMoveCopiesTheTargetsOfLinks(t *testing.T) {
 	}
 }
 
-func TestALinkedFolderIsEmptiedWithItsTopic(t *testing.T) {
+func TestALinkedFolderKeepsOnlyTheOperatorsFilesWhenItsTopicIsDeleted(t *testing.T) {
 	disk, _ := damageLog(t)
 	target := link(t, disk, testFolder)
+	create := func(names ...string) {
+		for _, name := range names {
+			file := path.Join(target, name)
+			must.NoError(t, errors.Join(disk.MkdirAll(path.Dir(file)), vfs.WriteFile(disk, file, nil, false)))
+		}
+	}
+	segment := offsetName(900, logSuffix)
+	create(segment+".bak", "backup/"+segment, "notes.tmp", "truncated")
 	m := steppedCleaner(t, disk, newClock(1))
+	create(segment+droppedSuffix, segment+cleanedSuffix, segment+swapSuffix+deletedSuffix, epochCheckpointName+".tmp", spareSnapshotName,
+		unfinishedCopy+"/"+segment, "truncated-1-2--1-4-unproven/"+segment, lossName(Truncation{}))
 	must.NoError(t, m.Delete(testPartition))
 	m.Directories().All()[0].Remover.Run(dayMs, 1)
-	if left, err := disk.List(target); len(left) > 0 || err != nil {
-		t.Errorf("%v, %v", left, err)
+	entries, err := disk.List(target)
+	must.NoError(t, err)
+	var left []string
+	for _, entry := range entries {
+		left = append(left, entry.Name())
+	}
+	if want := []string{segment + ".bak", "backup", "notes.tmp", "truncated"}; !slices.Equal(left, want) {
+		t.Errorf("left: %q, want %q", left, want)
 	}
 }
 

@@ -94,7 +94,7 @@ func (l *loader) tidy() error {
 			if !kept {
 				names = append(names, name)
 			}
-		case strings.HasSuffix(name, deletedSuffix), strings.HasSuffix(name, ".tmp"):
+		case strings.HasSuffix(name, deletedSuffix), strings.HasSuffix(name, ".tmp") && isBrokers(name):
 			names = append(names, name)
 		}
 	}

@@ -140,7 +140,7 @@ func (m *Manager) find() (err error) {
 	c := &m.config
 	c.FS, err = m.dirs.Open(logdir.Config{
 		Paths: c.Dirs, FS: c.FS, ClusterID: c.ClusterID, BrokerID: c.BrokerID, Logger: c.Logger, Now: c.Now,
-		OnFailure: c.OnDirFailure, OnOffline: m.abandon, OnDamagedCheckpoint: func() { m.metrics.rebuilt(damagedCheckpoint) },
+		IsBrokers: isBrokers, OnFailure: c.OnDirFailure, OnOffline: m.abandon, OnDamagedCheckpoint: func() { m.metrics.rebuilt(damagedCheckpoint) },
 	})
 	if err != nil {
 		return err

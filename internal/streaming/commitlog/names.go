@@ -2,6 +2,8 @@ package commitlog
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -59,6 +61,26 @@ func leadingOffset(name string) (cluster.Offset, bool) {
 	digits, _, _ := strings.Cut(name, ".")
 	return parseOffsetName(digits, "")
 }
+
+// isBrokers reports whether a broker of either kind gives this name to an entry of a partition's folder.
+func isBrokers(name string) bool {
+	if name == unfinishedCopy {
+		return true
+	}
+	for _, addition := range []string{".tmp", droppedSuffix, deletedSuffix, swapSuffix, cleanedSuffix} {
+		name = strings.TrimSuffix(name, addition)
+	}
+	if _, ok := leadingOffset(name); ok {
+		return name[offsetDigits:] == snapshotSuffix || slices.Contains(segmentSuffixes, name[offsetDigits:])
+	}
+	return ownName.MatchString(name) || slices.Contains([]string{
+		epochCheckpointName, epochHistoryName, epochBeginName, offsetGapsName, lowerEpochsName, joiningName, remoteRecordsName,
+		strings.TrimSuffix(segmentListName, deletedSuffix), moveSourceName, moveTargetName, partitionMetadataName, spareSnapshotName,
+	}, name)
+}
+
+// ownName matches truncationFormat, lossFormat and lostBeginningFormat.
+var ownName = regexp.MustCompile(`^(truncated|given-up|lost-beginning)(--?\d+){2,4}(-unproven)?$`)
 
 // partition.metadata has no newline at its end.
 func encodePartitionMetadata(id cluster.TopicID) []byte {

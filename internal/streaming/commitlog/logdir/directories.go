@@ -33,6 +33,8 @@ type Config struct {
 	BrokerID  cluster.BrokerID // cluster.NoBroker: the one in meta.properties
 	Logger    *slog.Logger
 	Now       func() time.Time
+	// IsBrokers reports whether a broker has made an entry of a partition's folder, by its name.
+	IsBrokers func(name string) bool
 
 	OnFailure           func(dir string, err error) // once for each directory that fails; may be nil
 	OnOffline           func(*Directory)            // before that, for one that fails at the start
@@ -66,6 +68,7 @@ func (ds *Directories) Open(config Config) (vfs.FS, error) {
 		d, err := openDirectory(&config, filepath.Clean(path))
 		ds.all = append(ds.all, d)
 		d.space.start(ballasts[i], config.Now)
+		d.Remover.isBrokers = config.IsBrokers
 		d.Remover.nowMs = func() int64 { return config.Now().UnixMilli() }
 		if err := ds.HandleStartError(d, err); err != nil {
 			return nil, err

@@ -19,6 +19,8 @@ type Remover struct {
 	logger *slog.Logger
 	nowMs  func() int64
 
+	isBrokers func(name string) bool // see Config
+
 	mu    sync.Mutex
 	queue []removal
 }
@@ -65,12 +67,15 @@ func (r *Remover) Run(nowMs int64, threads int) {
 	_ = group.Wait()
 }
 
-// remove deletes a file or a folder. If a folder is a symbolic link, the files in its target go, too, as in Kafka. The target of
-// a linked file stays.
+// remove deletes a file or a folder. If a folder is a symbolic link, the broker's files in its target go, too, and the
+// operator's stay. The target of a linked file stays.
 func (r *Remover) remove(path string) error {
 	if strings.HasSuffix(path, deleteSuffix) {
 		entries, _ := r.fs.List(path) // RemoveAll reports what cannot be read
 		for _, entry := range entries {
+			if !r.isBrokers(entry.Name()) {
+				continue
+			}
 			if err := r.fs.RemoveAll(filepath.Join(path, entry.Name())); err != nil {
 				return err
 			}
