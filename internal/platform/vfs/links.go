@@ -3,6 +3,7 @@ package vfs
 import (
 	"fmt"
 	"io/fs"
+	"path/filepath"
 )
 
 // Operators move files and folders to another disk, and put symbolic links in their places. So List describes the target
@@ -43,4 +44,20 @@ func IsLink(entry fs.DirEntry) bool { return entry.Type()&fs.ModeSymlink != 0 }
 func CheckLink(entry fs.DirEntry) error {
 	link, _ := entry.(linkEntry)
 	return link.broken
+}
+
+// CheckLinksTo returns the error of CheckLink if a path, or a directory above it, is such a link.
+func CheckLinksTo(fsys FS, path string) error {
+	path = filepath.Clean(path)
+	parent := filepath.Dir(path)
+	if _, err := fsys.Stat(path); err == nil || parent == path {
+		return nil
+	}
+	entries, _ := fsys.List(parent) // if that fails, the link may be further up
+	for _, entry := range entries {
+		if entry.Name() == filepath.Base(path) {
+			return CheckLink(entry)
+		}
+	}
+	return CheckLinksTo(fsys, parent)
 }

@@ -38,7 +38,7 @@ func Rehearse(ctx context.Context, settings *config.Broker) (refusals []error, u
 	})
 	defer b.stop()
 	logs := commitlog.Rehearse(b.config.LogDirs, b.id)
-	errs := slices.Concat(b.rehearsePorts(logs.InUse), []error{b.startAuthenticator(ctx), logs.Err, logs.CheckWritable(), b.rehearseTier(logs)})
+	errs := slices.Concat(b.rehearsePorts(logs.InUse), []error{b.startAuthenticator(ctx), logs.Err, logs.CheckUsable(), b.rehearseTier(logs)})
 	b.id = logs.BrokerID
 	err := registration.Ask(ctx, b.sessionConfig(), func(ensemble *registry.Registry) error {
 		errs = append(errs, b.rehearseInEnsemble(ctx, ensemble, logs)...)

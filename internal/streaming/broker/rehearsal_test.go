@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -39,6 +40,13 @@ func (s spoiled) file(name, text string) string {
 	return path
 }
 
+// brokenLink makes a link that leads nowhere in the folder of broker 2, and returns its path.
+func (s spoiled) brokenLink(name string) string {
+	path := s.file(name, "")
+	must.NoError(s.t, errors.Join(os.Remove(path), os.Symlink("/unmounted/disk", path)))
+	return path
+}
+
 func (s spoiled) znode(path, data string) {
 	replace := zkclient.Multi(zkclient.Delete(path, registry.AnyVersion), zkclient.Create(path, []byte(data), zkclient.Persistent))
 	if s.session.Do(s.t.Context(), replace).Err != nil {
@@ -61,11 +69,14 @@ var refusals = map[string]func(spoiled){
 	"TLS to ZooKeeper": func(s spoiled) {
 		s.set("zookeeper.ssl.client.enable=true", "zookeeper.ssl.truststore.location="+s.file("ca.pem", "none"))
 	},
-	"there is a file of that name":         func(s spoiled) { s.set("log.dirs=" + s.file("plain", "")) },
-	"which is not a partition's directory": func(s spoiled) { s.file("log/backup/notes", "") },
-	"only 0 (ZooKeeper mode)":              func(s spoiled) { s.file("log/meta.properties", "version=1\nnode.id=2\n") },
-	"belongs to broker 2, not to 3":        func(s spoiled) { s.set("broker.id=3") },
-	"belongs to cluster other":             func(s spoiled) { s.file("log/meta.properties", "version=0\nbroker.id=2\ncluster.id=other\n") },
+	"there is a file of that name":            func(s spoiled) { s.set("log.dirs=" + s.file("plain", "")) },
+	"which is not a partition's directory":    func(s spoiled) { s.file("log/backup/notes", "") },
+	"only 0 (ZooKeeper mode)":                 func(s spoiled) { s.file("log/meta.properties", "version=1\nnode.id=2\n") },
+	"belongs to broker 2, not to 3":           func(s spoiled) { s.set("broker.id=3") },
+	"belongs to cluster other":                func(s spoiled) { s.file("log/meta.properties", "version=0\nbroker.id=2\ncluster.id=other\n") },
+	"moved is a symbolic link to /unmounted":  func(s spoiled) { s.set("log.dirs=" + s.brokenLink("moved")) },
+	"parent is a symbolic link to /unmounted": func(s spoiled) { s.set("log.dirs=" + s.brokenLink("parent") + "/kafka/log") },
+	".log is a symbolic link to /unmounted":   func(s spoiled) { s.brokenLink("log/" + firstSegment) },
 	"is in two log directories": func(s spoiled) {
 		s.set("log.dirs=" + filepath.Join(s.dir, "2", "log") + "," + filepath.Join(s.dir, "2", "second"))
 		s.file("log/"+firstSegment, "one")

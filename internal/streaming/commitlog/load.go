@@ -77,7 +77,7 @@ func describe(d *logdir.Directory, tp cluster.TopicPartition) layout.Folder {
 func (l *loader) load(folder layout.Folder) error {
 	folder.Tiered = l.tiered != nil && l.tiered(l.location.tp.Topic)
 	l.survey = survey{location: l.location, folder: folder}
-	if err := l.survey.readNames(); err != nil {
+	if err := l.survey.readUsable(); err != nil {
 		return err
 	}
 	if err := l.location.removeMoveMarks(l.survey.entries); err != nil {

@@ -27,6 +27,7 @@ type survey struct {
 	snapshots []cluster.Offset // ascending
 	orphans   []string         // indexes without a segment, and links to files that are gone
 	replaced  []cluster.Offset // see layout.Segment.Replaced
+	denied    error            // this user cannot open a segment or an index for writing, as fileCache does at its first use
 
 	list         segmentList // nil: it is missing or damaged
 	epochs       []epochEntry
@@ -58,6 +59,14 @@ func (v *survey) decide(hints knownEnds) (layout.Plan, error) {
 			}
 		}
 	}
+}
+
+// readUsable is readNames for a start, which needs more permissions than a preview.
+func (v *survey) readUsable() error {
+	if err := v.readNames(); err != nil {
+		return err
+	}
+	return v.denied
 }
 
 func (v *survey) has(name string) bool {
@@ -128,6 +137,7 @@ func (v *survey) noteSegment(entry fs.DirEntry) error {
 	if err != nil {
 		return err
 	}
+	v.noteAccess(entry, info)
 	s := newSegment(v.location, base)
 	s.size.Store(info.Size())
 	s.inherited = info.Size() > 0
@@ -136,6 +146,12 @@ func (v *survey) noteSegment(entry fs.DirEntry) error {
 	s.index.times.onDisk = noIndexFile
 	v.segments = append(v.segments, s)
 	return nil
+}
+
+func (v *survey) noteAccess(entry fs.DirEntry, info fs.FileInfo) {
+	if v.denied == nil {
+		v.denied = vfs.CheckWritableEntry(v.location.path(), entry, info)
+	}
 }
 
 // noIndexFile is the number of entries in a missing index, until lacksIndexes has seen it.
@@ -179,6 +195,7 @@ func (v *survey) noteIndex(entry fs.DirEntry, base cluster.Offset, suffix string
 	if err != nil {
 		return err
 	}
+	v.noteAccess(entry, info)
 	switch s := v.segments[i]; suffix {
 	case indexSuffix:
 		s.index.offsets.onDisk = int(info.Size()) / offsetEntrySize

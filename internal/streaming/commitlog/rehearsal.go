@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -39,27 +40,32 @@ func (r *Rehearsal) CheckCluster(clusterID string) error {
 	return r.dirs.CheckIdentity(clusterID, cluster.NoBroker)
 }
 
-// CheckWritable returns an error if this user can use none of the directories. If one is left, Open continues with it.
-func (r *Rehearsal) CheckWritable() (err error) {
+// CheckUsable returns an error if this user can use none of the directories. If one is left, Open continues with it.
+func (r *Rehearsal) CheckUsable() (err error) {
 	for d := range r.dirs.Usable {
-		err = checkWritable(d)
-		if err == nil {
-			break
+		if err = checkUsable(d); err == nil {
+			return nil
 		}
+		err = fmt.Errorf("log directory %s: %w", d.Path, err)
 	}
 	return err
 }
 
-// checkWritable looks at what every start writes to: the directory, its lock, and each log's folder and last segment.
-func checkWritable(d *logdir.Directory) error {
-	paths := []string{d.Path, logdir.LockPath(d.Path)}
-	for _, folder := range slices.Sorted(maps.Values(d.FoundLogs)) {
-		base, _, _ := lastSegment(d.FS, folder) // an error concerns the folder, which comes first
-		paths = append(paths, folder, filepath.Join(folder, offsetName(base, logSuffix)))
+// checkUsable looks at the directory and its lock, and lists each log's folder as a start does.
+func checkUsable(d *logdir.Directory) error {
+	if err := cmp.Or(vfs.CheckWritable(d.Path), vfs.CheckWritable(logdir.LockPath(d.Path))); err != nil {
+		return err
 	}
-	for _, path := range paths {
-		if err := vfs.CheckWritable(path); err != nil {
-			return fmt.Errorf("log directory %s: %w", d.Path, err)
+	files := &fileCache{fs: d.FS} // it opens no segment
+	for _, path := range slices.Sorted(maps.Values(d.FoundLogs)) {
+		at := &location{files: files}
+		at.folder.Store(&folder{path: path})
+		err := (&survey{location: at}).readUsable()
+		for try := 0; try < 2 && errors.Is(err, fs.ErrNotExist); try++ { // a running broker may have deleted a listed file
+			err = (&survey{location: at}).readUsable()
+		}
+		if err = cmp.Or(vfs.CheckWritable(path), err); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -111,6 +111,9 @@ func (d *Directory) make() error {
 		}
 		return nil
 	}
+	if err := vfs.CheckLinksTo(d.FS, d.Path); err != nil {
+		return err
+	}
 	if err := d.FS.MkdirAll(d.Path); err != nil {
 		return err
 	}
