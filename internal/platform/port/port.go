@@ -50,6 +50,23 @@ func Check(setting, address string) error {
 	return listener.Close()
 }
 
+// Collide reports whether one process cannot listen on both addresses. The system decides that on a free port, so it does
+// not matter whether a server has theirs.
+func Collide(one, other string) bool {
+	host, number, err := Split("", one)
+	otherHost, otherNumber, otherErr := Split("", other)
+	if err != nil || otherErr != nil || number == 0 || number != otherNumber {
+		return false
+	}
+	listener, err := Listen("", net.JoinHostPort(host, "0"))
+	if err != nil {
+		return false
+	}
+	defer listener.Close()
+	free := strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)
+	return errors.Is(Check("", net.JoinHostPort(otherHost, free)), syscall.EADDRINUSE)
+}
+
 // Split splits an address into host and port, and checks the port.
 func Split(setting, address string) (host string, number int, err error) {
 	host, text, err := net.SplitHostPort(address)

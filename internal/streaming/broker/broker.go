@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -414,6 +415,24 @@ func (b *Broker) checkPorts() error {
 	for _, endpoint := range b.config.Listeners {
 		if err := b.checkPort(endpoint); err != nil {
 			return err
+		}
+	}
+	return b.checkSharedPorts()
+}
+
+// checkSharedPorts finds two addresses of this broker that exclude each other, such as 127.0.0.1:9092 and :9092.
+func (b *Broker) checkSharedPorts() error {
+	for i, one := range b.config.Listeners {
+		shared := func(setting, address string) error {
+			return fmt.Errorf("%s: %s and the listener %s at %s share a port; give each a port of its own", setting, address, one.Listener, one.Address())
+		}
+		for _, other := range b.config.Listeners[i+1:] {
+			if port.Collide(one.Address(), other.Address()) {
+				return shared("listeners", other.Address())
+			}
+		}
+		if port.Collide(one.Address(), b.config.HTTPAddress) {
+			return shared("understudy.http.address", b.config.HTTPAddress)
 		}
 	}
 	return nil

@@ -63,6 +63,7 @@ func (b *Broker) rehearsePorts(brokerRuns bool) (errs []error) {
 	if b.config.HTTPAddress != "" { // the process opens it after the start, and ends if it cannot
 		errs = append(errs, port.Check("understudy.http.address", b.config.HTTPAddress))
 	}
+	errs = append(errs, b.checkSharedPorts())
 	return slices.DeleteFunc(errs, func(err error) bool { return brokerRuns && errors.Is(err, syscall.EADDRINUSE) })
 }
 

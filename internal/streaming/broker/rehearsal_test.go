@@ -40,6 +40,11 @@ func (s spoiled) file(name, text string) string {
 	return path
 }
 
+func (s spoiled) freePort() string {
+	_, number, _ := strings.Cut(porttest.Address(s.t), ":")
+	return number
+}
+
 // brokenLink makes a link that leads nowhere in the folder of broker 2, and returns its path.
 func (s spoiled) brokenLink(name string) string {
 	path := s.file(name, "")
@@ -63,6 +68,14 @@ const firstSegment = "t-0/00000000000000000000.log"
 // refusals has a way to cause each refusal of a start, by a part of its text.
 var refusals = map[string]func(spoiled){
 	"stop the server that has it": func(s spoiled) { s.set("listeners=PLAINTEXT://" + porttest.Listen(s.t).Addr().String()) },
+	"listeners: :": func(s spoiled) {
+		number := s.freePort()
+		s.set("listeners=PLAINTEXT://127.0.0.1:"+number+",X://:"+number, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,X:PLAINTEXT")
+	},
+	"understudy.http.address: localhost:": func(s spoiled) {
+		number := s.freePort()
+		s.set("listeners=PLAINTEXT://127.0.0.1:"+number, "understudy.http.address=localhost:"+number)
+	},
 	"listener SSL": func(s spoiled) {
 		s.set("listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0", "ssl.keystore.location="+s.file("keys.pem", "none"))
 	},
