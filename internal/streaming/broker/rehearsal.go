@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -40,14 +41,14 @@ func Rehearse(ctx context.Context, settings *config.Broker) (refusals []error, u
 	logs := commitlog.Rehearse(b.config.LogDirs, b.id)
 	errs := slices.Concat(b.rehearsePorts(logs.InUse), []error{b.startAuthenticator(ctx), logs.Err, logs.CheckUsable(), b.rehearseTier(logs)})
 	b.id = logs.BrokerID
-	err := registration.Ask(ctx, b.sessionConfig(), func(ensemble *registry.Registry) error {
+	err := registration.AskDry(ctx, b.sessionConfig(), func(ensemble *registry.Registry) {
 		errs = append(errs, b.rehearseInEnsemble(ctx, ensemble, logs)...)
-		return nil
 	})
 	for _, err := range append(errs, err) {
 		switch {
 		case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, zkclient.ErrConnectionLoss):
 			unanswered = err
+		case errors.Is(err, registry.ErrNoNode): // the start would have created it
 		case err != nil:
 			refusals = append(refusals, err)
 		}
@@ -77,10 +78,12 @@ func (b *Broker) rehearseTier(logs *commitlog.Rehearsal) error {
 	return nil
 }
 
+// rehearseInEnsemble gets a registry.DryRun, so it can take the steps that write.
 func (b *Broker) rehearseInEnsemble(ctx context.Context, ensemble *registry.Registry, logs *commitlog.Rehearsal) (errs []error) {
 	b.registry, b.peers = ensemble, peers.New(b.peersConfig())
 	defer b.peers.Close()
-	b.dynamic = zkmode.NewDynamicConfig(&zkmode.Broker{ID: b.id, Config: b.config.Broker, Registry: ensemble, Logger: b.logger, Runner: b.runner})
+	b.zk = &zkmode.Broker{ID: b.id, Config: b.config.Broker, Registry: ensemble, Logger: b.logger, Runner: b.runner}
+	b.dynamic = zkmode.NewDynamicConfig(b.zk)
 	errs = append(errs, b.dynamic.Load(ctx))
 	errs = append(errs, b.startKeystores(), standby.Check(ctx, ensemble))
 	if b.config.ServiceAddress != nil {
@@ -89,5 +92,18 @@ func (b *Broker) rehearseInEnsemble(ctx context.Context, ensemble *registry.Regi
 	advertised, err := advertise(b.config.Listeners, b.config.AdvertisedListeners, nil)
 	b.advertised.begin(advertised)
 	b.chooseEndpoints()
-	return slices.Concat(errs, []error{err}, b.session.Rehearse(ctx, ensemble, b.config.FS, logs, b.Endpoints()))
+	return slices.Concat(errs, []error{err}, b.session.Rehearse(ctx, ensemble, b.config.FS, logs, b.Endpoints()), b.rehearseClients(ctx))
+}
+
+// rehearseClients takes the steps that read and write the znodes of users, quotas, ACLs and tokens, and those of new settings.
+func (b *Broker) rehearseClients(ctx context.Context) []error {
+	errs := []error{b.zk.StoreInitialUsers(ctx), b.reencryptPasswords(ctx), b.announceCordon(ctx, true), b.zk.CheckQuotas(ctx)}
+	if b.config.ACLs {
+		_, err := zkmode.NewAuthorizer(ctx, b.zk)
+		errs = append(errs, err)
+	}
+	if b.config.DelegationTokens.SecretKey != "" {
+		errs = append(errs, cmp.Or(b.registry.EnsureTokenPaths(ctx), zkmode.NewTokens(b.zk).LoadAll(ctx)))
+	}
+	return errs
 }

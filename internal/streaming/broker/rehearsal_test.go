@@ -59,6 +59,17 @@ func (s spoiled) znode(path, data string) {
 	}
 }
 
+// protect creates the missing ones of some znodes, and gives the last one an ACL.
+func (s spoiled) protect(acl []jute.ACL, paths ...string) {
+	for _, path := range paths {
+		s.session.Do(s.t.Context(), zkclient.Create(path, nil, zkclient.Persistent)) // SetACL fails if it is missing
+	}
+	must.NoError(s.t, s.session.Do(s.t.Context(), zkclient.SetACL(paths[len(paths)-1], acl, registry.AnyVersion)).Err)
+}
+
+// unreadable keeps brokers from reading a znode.
+var unreadable = []jute.ACL{{Perms: jute.PermAll &^ jute.PermRead, ID: jute.ReadOnlyACL[0].ID}}
+
 func (s spoiled) config(kind, entity, name, value string) {
 	s.znode(registry.ConfigPath(kind, entity), string(registry.EncodeConfig(map[string]string{name: value})))
 }
@@ -115,9 +126,33 @@ var refusals = map[string]func(spoiled){
 	"the znodes are protected": func(s spoiled) {
 		must.NoError(s.t, s.session.Do(s.t.Context(), zkclient.SetACL(registry.PathConfig, jute.ReadOnlyACL, registry.AnyVersion)).Err)
 	},
-	registry.PathClusterID: func(s spoiled) { s.znode(registry.PathClusterID, "{") },
-	registry.PathStandby:   func(s spoiled) { s.znode(registry.PathStandby, "{") },
-	"protects this broker": func(s spoiled) { s.config("brokers", "2", "ssl.client.auth", "required") },
+	"list /config/users": func(s spoiled) { s.protect(unreadable, "/config/users") },
+	"/config/clients/c":  func(s spoiled) { s.protect(unreadable, "/config/clients/c") },
+	"/brokers/topics/t":  func(s spoiled) { s.protect(unreadable, "/brokers/topics/t") },
+	"read /kafka-acl/Topic/t": func(s spoiled) {
+		s.set("authorizer.class.name=kafka.security.authorizer.AclAuthorizer")
+		s.protect(unreadable, "/kafka-acl", "/kafka-acl/Topic", "/kafka-acl/Topic/t")
+	},
+	"create /kafka-acl/": func(s spoiled) {
+		s.set("authorizer.class.name=kafka.security.authorizer.AclAuthorizer")
+		s.protect(jute.ReadOnlyACL, "/kafka-acl")
+	},
+	"list /delegation_token/tokens": func(s spoiled) {
+		s.set("delegation.token.secret.key=secret")
+		s.protect(unreadable, "/delegation_token", "/delegation_token/tokens")
+	},
+	"create the chroot /closed/a/b": func(s spoiled) {
+		s.set("zookeeper.connect="+s.servers+"/closed/a/b", "log.dirs="+filepath.Join(s.dir, "2", "new"))
+		s.protect(jute.ReadOnlyACL, "/closed")
+	},
+	"take a broker id": func(s spoiled) {
+		s.set("broker.id=-1", "log.dirs="+filepath.Join(s.dir, "2", "new"))
+		s.protect(jute.ReadOnlyACL, registry.PathBrokerSequence)
+	},
+	"is a persistent znode": func(s spoiled) { s.znode(registry.BrokerPath(2), "{}") },
+	registry.PathClusterID:  func(s spoiled) { s.znode(registry.PathClusterID, "{") },
+	registry.PathStandby:    func(s spoiled) { s.znode(registry.PathStandby, "{") },
+	"protects this broker":  func(s spoiled) { s.config("brokers", "2", "ssl.client.auth", "required") },
 	"cannot use the stores that kafka-configs has set": func(s spoiled) {
 		keys := s.file("keys.pem", "")
 		testkeys.New(s.t).Issue(keys, "broker")
@@ -177,7 +212,10 @@ func TestRehearsalOfARunningBrokerAndOfANewOne(t *testing.T) {
 	if found, err := Rehearse(t.Context(), c.newBroker(1).config.Broker); len(found) > 0 || err != nil {
 		t.Errorf("the running broker: %q, %v", found, err)
 	}
-	c.extra = map[string]string{"zookeeper.connect": c.servers + "/new"}
+	c.extra = map[string]string{
+		"zookeeper.connect": c.servers + "/new/cluster", "broker.id": "-1", "delegation.token.secret.key": "secret",
+		"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
+	}
 	if found, err := Rehearse(t.Context(), c.newBroker(2).config.Broker); len(found) > 0 || err != nil {
 		t.Errorf("the first broker of a cluster: %q, %v", found, err)
 	}
@@ -185,4 +223,36 @@ func TestRehearsalOfARunningBrokerAndOfANewOne(t *testing.T) {
 	if chroot := c.znodes().Do(t.Context(), zkclient.Exists("/new", false)).Err; dir == nil || chroot == nil {
 		t.Errorf("the rehearsal has created the log directory or the chroot: %v, %v", dir, chroot)
 	}
+}
+
+func TestRehearsalChangesNoZnode(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, map[string]string{})
+	c.extra = map[string]string{
+		"broker.id": "-1", "delegation.token.secret.key": "secret", "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
+	}
+	settings := c.newBroker(2).config.Broker
+	settings.InitialUsers = map[string]string{"alice": "secret"}
+	if found, err := Rehearse(t.Context(), settings); len(found) > 0 || err != nil {
+		t.Errorf("%q, %v", found, err)
+	}
+	session := c.znodes()
+	for _, path := range []string{"/kafka-acl", "/delegation_token", "/config/users/alice", registry.BrokerPath(-1)} {
+		if session.Do(t.Context(), zkclient.Exists(path, false)).Err == nil {
+			t.Errorf("the rehearsal has created %s", path)
+		}
+	}
+	if taken := session.Do(t.Context(), zkclient.Exists(registry.PathBrokerSequence, false)).Stat.Version; taken != 0 {
+		t.Errorf("the rehearsal has taken %d ids", taken)
+	}
+}
+
+func TestAChrootThatExistsMayHaveAProtectedParent(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, map[string]string{})
+	s := spoiled{c, c.znodes()}
+	s.znode("/closed", "")
+	s.znode("/closed/kafka", "")
+	s.protect(jute.ReadOnlyACL, "/closed")
+	must.NoError(t, registry.EnsureChroot(t.Context(), zkclient.Config{Servers: c.servers + "/closed/kafka"}))
 }

@@ -71,6 +71,14 @@ func checkUsable(d *logdir.Directory) error {
 	return nil
 }
 
+// Partitions returns the partitions that have a folder.
+func (r *Rehearsal) Partitions() (all []cluster.TopicPartition) {
+	for d := range r.dirs.Usable {
+		all = append(all, slices.SortedFunc(maps.Keys(d.FoundLogs), cluster.TopicPartition.Compare)...)
+	}
+	return all
+}
+
 // RemoteLog returns the folder of a log that has records in tiered storage, and its first local offset; "" if there is none.
 func (r *Rehearsal) RemoteLog() (folder string, localStart cluster.Offset) {
 	for d := range r.dirs.Usable {

@@ -22,6 +22,15 @@ import (
 // EnsureChroot creates the path after the servers in a connection string, if there is one. It uses
 // a client of its own, without a chroot.
 func EnsureChroot(ctx context.Context, config zkclient.Config) error {
+	return ensureChroot(ctx, config, func(r *Registry) *Registry { return r })
+}
+
+// CheckChroot returns the error that EnsureChroot would have. It changes nothing.
+func CheckChroot(ctx context.Context, config zkclient.Config) error {
+	return ensureChroot(ctx, config, (*Registry).DryRun)
+}
+
+func ensureChroot(ctx context.Context, config zkclient.Config, view func(*Registry) *Registry) error {
 	servers, chroot, found := strings.Cut(config.Servers, "/")
 	if !found || strings.Trim(chroot, "/") == "" {
 		return nil
@@ -32,8 +41,11 @@ func EnsureChroot(ctx context.Context, config zkclient.Config) error {
 		return fmt.Errorf("create the chroot /%s: %w", chroot, err)
 	}
 	defer func() { _ = client.Close() }() // the path exists already; if closing fails, the session expires
-	err = New(client, config.Logger).createRecursive(ctx, "/"+strings.Trim(chroot, "/"), nil)
-	if err != nil && !errors.Is(err, ErrNodeExists) {
+	r, path := view(New(client, config.Logger)), "/"+strings.Trim(chroot, "/")
+	missing := slices.DeleteFunc(append(ancestors(path), path), func(path string) bool { // the parent of another may be protected
+		return r.do(ctx, zkclient.Exists(path, false)).Err == nil
+	})
+	if err := r.ensure(ctx, missing); err != nil {
 		return fmt.Errorf("create the chroot /%s: %w", chroot, err)
 	}
 	return nil
@@ -42,22 +54,14 @@ func EnsureChroot(ctx context.Context, config zkclient.Config) error {
 // EnsurePaths creates the persistent znodes that a broker needs, if they are missing.
 func (r *Registry) EnsurePaths(ctx context.Context) error { return r.ensure(ctx, persistentPaths) }
 
-// CheckPaths returns an error if this session may not make the znodes of EnsurePaths, or a registration. It changes
-// nothing: each creation is in a transaction whose second part fails. ZooKeeper checks the permission first, also for a
-// znode that exists.
+// CheckPaths returns an error if this session may not make the znodes of EnsurePaths, or a registration. ZooKeeper checks
+// the permission first, also for a znode that exists.
 func (r *Registry) CheckPaths(ctx context.Context, id cluster.BrokerID) error {
-	const noVersion = -2
 	paths := append(slices.Clone(persistentPaths), BrokerPath(id))
-	ops := make([]zkclient.Op, len(paths))
-	for i, path := range paths {
-		ops[i] = zkclient.Multi(zkclient.Create(path, nil, zkclient.Persistent), zkclient.Check("/", noVersion))
+	if known, err := r.KnownClusterID(ctx); known == "" && err == nil {
+		paths = append(paths, PathClusterID)
 	}
-	for i, result := range r.doAll(ctx, ops) {
-		if errors.Is(result.Err, jute.NoAuth) {
-			return createError(paths[i], result.Err)
-		}
-	}
-	return nil
+	return r.DryRun().ensure(ctx, paths)
 }
 
 func createError(path string, err error) error {
@@ -202,6 +206,8 @@ func (r *Registry) RegisterBroker(ctx context.Context, registration Registration
 			if err := r.do(ctx, zkclient.Delete(path, AnyVersion)).Err; err != nil && !errors.Is(err, ErrNoNode) {
 				return cluster.UnknownBrokerEpoch, fmt.Errorf("remove the old registration of broker %d: %w", broker.ID, err)
 			}
+		case owner == 0:
+			return cluster.UnknownBrokerEpoch, persistentError(path)
 		default:
 			presence, _ := r.Presence(ctx, broker.ID, cluster.BrokerEpoch(current.Stat.Czxid)) // after an error it is untold
 			switch {
@@ -223,7 +229,7 @@ func (r *Registry) RegisterBroker(ctx context.Context, registration Registration
 	}
 }
 
-// CheckRegistration returns the error of RegisterBroker if another broker has an address of this one, or runs with its id.
+// CheckRegistration returns the error of RegisterBroker if another broker has an address of this one, or its id is taken.
 func (r *Registry) CheckRegistration(ctx context.Context, registration Registration) error {
 	others, err := r.Brokers(ctx, false)
 	if err != nil {
@@ -233,10 +239,18 @@ func (r *Registry) CheckRegistration(ctx context.Context, registration Registrat
 		return err
 	}
 	current := r.do(ctx, zkclient.GetData(BrokerPath(registration.Broker.ID), false))
-	if current.Err == nil && registration.answers(ctx, current.Data) {
+	switch exists := current.Err == nil; {
+	case exists && current.Stat.EphemeralOwner == 0:
+		return persistentError(BrokerPath(registration.Broker.ID))
+	case exists && registration.answers(ctx, current.Data):
 		return takenError(&registration.Broker, &current)
 	}
 	return nil
+}
+
+func persistentError(path string) error {
+	return fmt.Errorf("%s is a persistent znode, so it never expires, and the broker cannot register: "+
+		"delete it with zookeeper-shell; a tool that copies znodes may have made it (%w)", path, ErrNodeExists)
 }
 
 // reconnectMax is ample time for a running broker to return to an ensemble that serves. If the owner of a registration

@@ -10,15 +10,15 @@ import (
 	"understudy/internal/streaming/registry"
 )
 
-// Rehearse returns the errors that CheckBeforeLogs, Join and Register would have now; some of them are nil. It changes
-// nothing, and the Keeper is of no use afterwards.
+// Rehearse returns the errors that CheckBeforeLogs, Join and Register would have now; some of them are nil. ensemble is a
+// registry.DryRun. The Keeper is of no use afterwards.
 func (k *Keeper) Rehearse(ctx context.Context, ensemble *registry.Registry, fs vfs.FS, logs *commitlog.Rehearsal, endpoints []cluster.Endpoint) (errs []error) {
 	k.id = logs.BrokerID
 	obstacles, err := Obstacles(ctx, ensemble, newcomerOf(k.config, fs))
 	for _, obstacle := range obstacles {
 		errs = append(errs, obstacle)
 	}
-	errs = append(errs, err, ensemble.CheckPaths(ctx, k.id))
+	errs = append(errs, err, cmp.Or(ensemble.CheckPaths(ctx, k.id), ensemble.MarkOurs(ctx, k.id)))
 	stopped, err := k.findObstacle(ctx, ensemble)
 	if !stopped { // otherwise the start waits until that broker's registration has expired
 		errs = append(errs, err)
@@ -26,6 +26,11 @@ func (k *Keeper) Rehearse(ctx context.Context, ensemble *registry.Registry, fs v
 	if k.id == cluster.NoBroker && !k.config.IDGeneration {
 		errs = append(errs, errNoID)
 	}
+	if k.id == cluster.NoBroker && k.config.IDGeneration {
+		_, err := ensemble.GenerateBrokerID(ctx, k.config.ReservedBrokerMaxID)
+		errs = append(errs, err)
+	}
+	errs = append(errs, readTopics(ctx, ensemble, logs.Partitions()))
 	clusterID, err := ensemble.KnownClusterID(ctx)
 	if err == nil {
 		err = logs.CheckCluster(cmp.Or(clusterID, k.config.NewClusterID, "a new one"))
@@ -35,4 +40,16 @@ func (k *Keeper) Rehearse(ctx context.Context, ensemble *registry.Registry, fs v
 		registration.Runs = k.config.Runs
 	}
 	return append(errs, err, ensemble.CheckRegistration(ctx, registration))
+}
+
+// readTopics reads the znodes that compareWithEnsemble reads.
+func readTopics(ctx context.Context, ensemble *registry.Registry, hosted []cluster.TopicPartition) error {
+	names, err := ensemble.Topics(ctx, false)
+	if err == nil {
+		_, err = ensemble.TopicAssignments(ctx, names, false)
+	}
+	if err == nil {
+		_, err = ensemble.States(ctx, hosted)
+	}
+	return err
 }

@@ -58,6 +58,18 @@ func Ask(ctx context.Context, cfg Config, read func(*registry.Registry) error) e
 	return read(session.registry)
 }
 
+// AskDry is Ask with a registry.DryRun. It also returns the error that the creation of the chroot would have.
+func AskDry(ctx context.Context, cfg Config, try func(*registry.Registry)) error {
+	session := New(cfg)
+	defer session.Stop()
+	if err := session.connect(ctx, false); err != nil {
+		return err
+	}
+	defer func() { _ = session.Client().Close() }() // otherwise it expires
+	try(session.registry.DryRun())
+	return registry.CheckChroot(ctx, session.ClientConfig())
+}
+
 // Newcomer describes a broker that is to start.
 type Newcomer struct {
 	HasTier    bool

@@ -66,6 +66,16 @@ func (q *Quotas) LoadAll(ctx context.Context) error {
 	return nil
 }
 
+// CheckQuotas returns the error with which LoadAll would fail. The keys of users are in the same znodes.
+func (b *Broker) CheckQuotas(ctx context.Context) error {
+	for _, kind := range clientKinds {
+		if _, err := b.Registry.EntityConfigs(ctx, kind); err != nil {
+			return fmt.Errorf("read the quotas of clients: %w", err)
+		}
+	}
+	return nil
+}
+
 // Load reads the quotas of one entity.
 func (q *Quotas) Load(ctx context.Context, kind, node string) error {
 	ctx, cancel := q.Runner.WithTimeout(ctx, readTimeout)
