@@ -24,8 +24,8 @@ type lead struct {
 	due    cluster.Offset // after the last one that a follower should have by now
 	recent []leadMark     // the later ones, oldest first
 
-	scales  []scale            // of the followers that have lagged recently
-	aheadOf []cluster.BrokerID // exactly those whose scales are tipped
+	counters []lagCounter       // of the followers that have lagged recently
+	aheadOf  []cluster.BrokerID // exactly those whose counters say lagging
 
 	drain       cluster.DrainID // that has asked last
 	drainsUntil Instant
@@ -34,11 +34,12 @@ type lead struct {
 	unrepeatableEnd cluster.Offset // after the last record with acks=all and without idempotence
 }
 
-// scale counts the calls of Weigh at which a follower has lagged.
-type scale struct {
-	id           cluster.BrokerID
-	weight, calm int
-	tipped       bool
+// lagCounter counts the calls of SampleLag at which a follower has lagged.
+type lagCounter struct {
+	id      cluster.BrokerID
+	points  int  // a sample with a lag adds calmSamples, and one without takes 1 away
+	calm    int  // samples without a lag since the last one with
+	lagging bool // the lag has lasted, and the controller is to know of it
 }
 
 // leadMark has the end of the records that were appended within leadMarkEvery from an instant.
@@ -49,10 +50,10 @@ type leadMark struct {
 
 const (
 	leadMarkEvery = Instant(5 * time.Millisecond)
-	// A scale tips after aheadAfter calls with a lag. It forgets one of them in calmCalls calls without a lag, so short
-	// delays cost producers at most that share of their time.
-	aheadAfter = 5
-	calmCalls  = 10
+	// A follower is lagging after aheadAfter samples with a lag. Its counter forgets one of them in calmSamples samples
+	// without a lag, so short delays cost producers at most that share of their time.
+	aheadAfter  = 5
+	calmSamples = 10
 )
 
 // AppendedAlone notes the end of records with acks=1. The caller then calls Age.
@@ -89,34 +90,38 @@ func (r *Replica) Ahead() bool {
 	return cluster.AheadOfAll(r.settings.Self, r.isr.maximal(), r.isr.aheadOf)
 }
 
-// Weighing reports whether Weigh has to be called although no record is overdue.
-func (r *Replica) Weighing() bool {
-	return r.role == Leader && (len(r.lead.scales) > 0 || r.isr.mayBeAhead)
+// NeedsLagSamples reports whether SampleLag has to be called although no record is overdue.
+func (r *Replica) NeedsLagSamples() bool {
+	return r.role == Leader && (len(r.lead.counters) > 0 || r.isr.mayBeAhead)
 }
 
-// Weigh is called at regular intervals, after Age. It returns the change that tells the controller which followers lag, or
-// nil. It adds followers only if mayAdd is set, and removes one after calmCalls calls in a row at which it did not lag.
-func (r *Replica) Weigh(mayAdd bool) *Change {
-	l, before := &r.lead, r.lead.scales
-	l.scales, l.aheadOf = nil, nil
+// SampleLag is called at regular intervals, after Age. It returns the change that tells the controller which followers
+// lag, or nil. It adds followers only if mayAdd is set, and removes one after calmSamples samples in a row without a lag.
+func (r *Replica) SampleLag(mayAdd bool) *Change {
+	l := &r.lead
+	before := l.counters
+	l.counters = nil
+	l.aheadOf = nil
 	for i := range r.remotes {
-		s := scale{id: r.remotes[i].id}
-		if at := slices.IndexFunc(before, func(old scale) bool { return old.id == s.id }); at >= 0 {
-			s = before[at]
+		counter := lagCounter{id: r.remotes[i].id}
+		if at := slices.IndexFunc(before, func(old lagCounter) bool { return old.id == counter.id }); at >= 0 {
+			counter = before[at]
 		}
-		if r.lags(s.id) {
-			s.weight, s.calm = min(s.weight+calmCalls, aheadAfter*calmCalls), 0
+		if r.lags(counter.id) {
+			counter.points = min(counter.points+calmSamples, aheadAfter*calmSamples)
+			counter.calm = 0
 		} else {
-			s.weight, s.calm = s.weight-1, s.calm+1
+			counter.points--
+			counter.calm++
 		}
-		stays := s.tipped && s.calm < calmCalls
-		tips := mayAdd && s.weight == aheadAfter*calmCalls
-		s.tipped = stays || tips
-		if s.tipped {
-			l.aheadOf = append(l.aheadOf, s.id)
+		continues := counter.lagging && counter.calm < calmSamples
+		begins := mayAdd && counter.points == aheadAfter*calmSamples
+		counter.lagging = continues || begins
+		if counter.lagging {
+			l.aheadOf = append(l.aheadOf, counter.id)
 		}
-		if s.weight > 0 {
-			l.scales = append(l.scales, s)
+		if counter.points > 0 {
+			l.counters = append(l.counters, counter)
 		}
 	}
 	told := slices.Equal(l.aheadOf, r.isr.aheadOf) && r.isr.mayBeAhead == (len(l.aheadOf) > 0)

@@ -21,11 +21,11 @@ func outrunning(t *testing.T) *Replica {
 	return r
 }
 
-// weighed calls Weigh until there is a change.
-func weighed(t *testing.T, r *Replica, calls int, want ...cluster.BrokerID) *Change {
+// sampled calls SampleLag until there is a change.
+func sampled(t *testing.T, r *Replica, calls int, want ...cluster.BrokerID) *Change {
 	t.Helper()
 	for call := 1; call <= calls; call++ {
-		if change := r.Weigh(true); change != nil {
+		if change := r.SampleLag(true); change != nil {
 			if call != calls || !slices.Equal(change.AheadOf, want) || !slices.Equal(change.ISR, r.ISR()) {
 				t.Fatalf("call %d of %d: %+v, want ahead of %v", call, calls, change, want)
 			}
@@ -44,43 +44,43 @@ func settle(r *Replica, change *Change, err error) {
 
 func TestALeaderIsAheadOnlyWhileTheControllerKnowsIt(t *testing.T) {
 	r := outrunning(t)
-	settle(r, weighed(t, r, aheadAfter, 2, 3), kerr.InvalidUpdateVersion)
-	change := weighed(t, r, 1, 2, 3)
+	settle(r, sampled(t, r, aheadAfter, 2, 3), kerr.InvalidUpdateVersion)
+	change := sampled(t, r, 1, 2, 3)
 	if r.Ahead() {
 		t.Error("it is ahead before the controller has agreed")
 	}
-	if settle(r, change, nil); !r.Ahead() || r.Weigh(true) != nil {
+	if settle(r, change, nil); !r.Ahead() || r.SampleLag(true) != nil {
 		t.Error("the controller's answer does not count")
 	}
 	fetched(r, 3, 10, 2*second)
-	if change = weighed(t, r, calmCalls, 2); r.Ahead() || r.Outruns() {
+	if change = sampled(t, r, calmSamples, 2); r.Ahead() || r.Outruns() {
 		t.Error("it is ahead although a follower has caught up, and may be elected")
 	}
 	settle(r, change, nil)
 	fetched(r, 2, 10, 2*second)
-	settle(r, weighed(t, r, calmCalls), nil)
-	for range aheadAfter * calmCalls {
-		r.Weigh(true)
+	settle(r, sampled(t, r, calmSamples), nil)
+	for range aheadAfter * calmSamples {
+		r.SampleLag(true)
 	}
-	if r.Weighing() {
-		t.Error("the weighing never ends")
+	if r.NeedsLagSamples() {
+		t.Error("the sampling never ends")
 	}
 }
 
 func TestALeaderTakesBackALeadThatHadNoAnswer(t *testing.T) {
 	r := outrunning(t)
-	weighed(t, r, aheadAfter, 2, 3)
+	sampled(t, r, aheadAfter, 2, 3)
 	r.MakeFollower(assign(2, 6, 12, 1, 2, 3))
-	if r.MakeLeader(assign(1, 7, 13, 1, 2, 3), 0, 10, at(2*second)); !r.Weighing() {
+	if r.MakeLeader(assign(1, 7, 13, 1, 2, 3), 0, 10, at(2*second)); !r.NeedsLagSamples() {
 		t.Fatal("the request is forgotten")
 	}
-	weighed(t, r, 1)
+	sampled(t, r, 1)
 }
 
 func TestALeaderThatIsCutOffDoesNotAskToBeKept(t *testing.T) {
 	r := outrunning(t)
 	for range 2 * aheadAfter {
-		if change := r.Weigh(false); change != nil {
+		if change := r.SampleLag(false); change != nil {
 			t.Fatalf("%+v", change)
 		}
 	}

@@ -50,7 +50,7 @@ const (
 	expand
 	shrink
 	shrinkSilent // a shrink by DropSilent
-	restate      // the ISR stays: see Weigh and ReviewEligible
+	restate      // the ISR stays: see SampleLag and ReviewEligible
 )
 
 func (s *isrState) maximal() []cluster.BrokerID {

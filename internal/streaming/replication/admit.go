@@ -84,7 +84,7 @@ func (h *hosted) confirmLocked(d doubt) admission.Verdict {
 	status, now := m.standing.status.Load(), m.now()
 	overdue := r.Age(now, admission.ConfirmationLimit(status))
 	if overdue && status.Lease > 0 {
-		h.weighLocked()
+		h.sampleLagSoonLocked()
 	}
 	facts := admission.Confirming{
 		Status: status, SilenceMax: m.config.FollowerSilenceMax, InDoubt: d.lasts, AfterDoubt: d.unsettled(h),

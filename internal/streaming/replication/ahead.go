@@ -15,36 +15,39 @@ import (
 
 // This file has the clock of partition/ahead.go, which protects records with acks=1 that followers lack.
 
-// weighed has the partitions whose followers lag, or have recently. The ticker visits only those.
-type weighed struct {
+// lagSampling has the partitions whose followers lag, or have recently. The ticker visits only those.
+type lagSampling struct {
 	mu    sync.Mutex
 	hosts []*hosted
 }
 
-func (h *hosted) weighLocked() {
-	if w := &h.m.weighed; !h.weighed {
-		h.weighed = true
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.hosts = append(w.hosts, h)
+// sampleLagSoonLocked has the next tick visit the partition.
+func (h *hosted) sampleLagSoonLocked() {
+	if h.sampleDue {
+		return
 	}
+	h.sampleDue = true
+	sampling := &h.m.lagSampling
+	sampling.mu.Lock()
+	defer sampling.mu.Unlock()
+	sampling.hosts = append(sampling.hosts, h)
 }
 
-// weighLeads is called at each tick.
-func (m *Manager) weighLeads() {
-	m.weighed.mu.Lock()
-	hosts := m.weighed.hosts
-	m.weighed.hosts = nil
-	m.weighed.mu.Unlock()
+// sampleLags is called at each tick.
+func (m *Manager) sampleLags() {
+	m.lagSampling.mu.Lock()
+	hosts := m.lagSampling.hosts
+	m.lagSampling.hosts = nil
+	m.lagSampling.mu.Unlock()
 	status, effects := m.standing.status.Load(), takeEffects()
 	for _, h := range hosts {
 		h.mu.Lock()
 		h.replica.Age(m.now(), admission.ConfirmationLimit(status))
-		effects.submit(h, h.replica.Weigh(h.mayStayLocked(status)))
+		effects.submit(h, h.replica.SampleLag(h.mayStayLocked(status)))
 		h.publishLocked()
-		h.weighed = false
-		if h.replica.Weighing() && !h.stopped {
-			h.weighLocked()
+		h.sampleDue = false
+		if h.replica.NeedsLagSamples() && !h.stopped {
+			h.sampleLagSoonLocked()
 		}
 		h.mu.Unlock()
 	}

@@ -53,14 +53,14 @@ type hosted struct {
 
 	mu sync.Mutex // guards the fields below; held for microseconds, never during I/O
 
-	replica *partition.Replica
-	minISR  int
-	syncing bool // the background work of syncSoonLocked is in progress
-	weighed bool // it is in Manager.weighed
-	topicID cluster.TopicID
-	waiters waitList
-	deletes []*deleteWait // deletions that wait for followers; see delete.go
-	stopped bool          // deleted, and no longer in hostedPartitions
+	replica   *partition.Replica
+	minISR    int
+	syncing   bool // the background work of syncSoonLocked is in progress
+	sampleDue bool // it is in Manager.lagSampling
+	topicID   cluster.TopicID
+	waiters   waitList
+	deletes   []*deleteWait // deletions that wait for followers; see delete.go
+	stopped   bool          // deleted, and no longer in hostedPartitions
 
 	comparedIn cluster.LeaderEpoch // of the last fetch in which the leader found no divergence
 	ineligible bool                // the controller has refused the last ISR change because of a member

@@ -38,7 +38,7 @@ type Manager struct {
 	disks       disks
 	full        atomic.Pointer[FullReplicas]
 	activity    fetchActivities
-	weighed     weighed
+	lagSampling lagSampling
 	throttles   throttles
 	repairer    *repair.Repairer
 	unhosted    unhostedFetches

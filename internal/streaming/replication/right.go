@@ -347,7 +347,7 @@ func (m *Manager) tickOnce(state *tickState) {
 		state.lastDrop = m.now()
 	}
 	state.silent = silent
-	m.weighLeads()
+	m.sampleLags()
 	if time.Duration(now-state.lastISRCheck) >= m.config.ReplicaLagTimeMax/2 {
 		state.lastISRCheck = now
 		m.shrinkISRs((*partition.Replica).MaybeShrink)

@@ -352,8 +352,8 @@ func (w *roleWork) makeLeader(t *transition) {
 		h.replica.Drain(cluster.FinalDrain, math.MaxInt64)
 	}
 	h.publishLocked()
-	if h.replica.Weighing() {
-		h.weighLocked()
+	if h.replica.NeedsLagSamples() {
+		h.sampleLagSoonLocked()
 	}
 	h.noteLevelLocked(true, env.Now)
 	serving := wasLeader && !h.held.Load()
