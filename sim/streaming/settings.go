@@ -84,12 +84,19 @@ func (b *broker) replicationConfig() replication.Config {
 	settings := replication.Settings(keys.DefaultBroker().Replication)
 	settings.ReplicaLagTimeMax, settings.FetchMaxWait, settings.SocketTimeout = b.w.config.lagTime, 100*time.Millisecond, 500*time.Millisecond
 	settings.FetchMaxBytes, settings.FetchResponseMaxBytes = 700, 1500
+	silence := min(b.w.config.lagTime/3, time.Second)
 	return replication.Config{
 		Logs:           b.logs,
 		TopicConfig:    b.readTopicConfig,
 		SyncEnsemble:   func() error { return b.serving.SyncEnsemble() },
 		ConfirmSession: b.confirmSession,
-		Settings:       settings, FollowerSilenceMax: min(b.w.config.lagTime/3, time.Second), PauseLimit: pauseLimit, Logger: b.logger(),
+		Settings:       settings,
+		PauseLimit:     pauseLimit,
+		Logger:         b.logger(),
+
+		FollowerSilenceMax:  silence,
+		ConfirmationWaitMax: silence,
+		StallCheckEvery:     silence,
 	}
 }
 

@@ -543,6 +543,7 @@ func (b *Broker) startReplication() {
 	if b.config.ElectionWaitsForAll {
 		repairWait = 0
 	}
+	tenPings := max(time.Second, 10*health.Interval(b.config.SilenceTimeout))
 	b.replicas = replication.New(replication.Config{
 		Self:           b.id,
 		Epoch:          b.Epoch,
@@ -556,9 +557,11 @@ func (b *Broker) startReplication() {
 		Settings:       replication.Settings(b.config.Replication),
 		Logger:         b.logger,
 
-		FollowerSilenceMax: max(time.Second, 10*health.Interval(b.config.SilenceTimeout)),
-		WaitForSilent:      b.config.SilenceTimeout == 0,
-		RepairWait:         repairWait,
+		FollowerSilenceMax:  tenPings,
+		ConfirmationWaitMax: tenPings,
+		StallCheckEvery:     tenPings,
+		WaitForSilent:       b.config.SilenceTimeout == 0,
+		RepairWait:          repairWait,
 	})
 	b.failed.beginHosting()
 	b.producerIDs = producerid.New(b.allocateProducerIDs, b.logger)

@@ -87,7 +87,7 @@ func (h *hosted) confirmLocked(d doubt) admission.Verdict {
 		h.sampleLagSoonLocked()
 	}
 	facts := admission.Confirming{
-		Status: status, SilenceMax: m.config.FollowerSilenceMax, InDoubt: d.lasts, AfterDoubt: d.unsettled(h),
+		Status: status, SilenceMax: m.config.ConfirmationWaitMax, InDoubt: d.lasts, AfterDoubt: d.unsettled(h),
 		EnoughReplicas: r.EnoughReplicas(h.minISR), HasEligible: r.HasEligible(), Ahead: r.Ahead(), Outruns: overdue && r.Outruns(),
 	}
 	for _, id := range r.MaximalISR() {

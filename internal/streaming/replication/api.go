@@ -64,7 +64,12 @@ type Config struct {
 	// others stay in it; 1 s. With WaitForSilent, it stays for as long as in Kafka.
 	FollowerSilenceMax time.Duration
 	WaitForSilent      bool
-	FetchBackoff       time.Duration // first delay after a failed fetch, 10 ms; it doubles
+	// ConfirmationWaitMax is how long acks=1 waits for followers that have stopped fetching, until the leader knows
+	// whether they have failed or its own network has; 1 s. It is admission.Confirming.SilenceMax.
+	ConfirmationWaitMax time.Duration
+	// StallCheckEvery is how often a follower checks whether bytes of an overdue response have arrived; 1 s. See Stalled.
+	StallCheckEvery time.Duration
+	FetchBackoff    time.Duration // first delay after a failed fetch, 10 ms; it doubles
 	// PauseLimit is the shortest gap in the manager's ticker that counts as a pause of the process;
 	// background.PauseLimit. Keep it well below the session timeout.
 	PauseLimit time.Duration

@@ -31,7 +31,11 @@ func (c *testCluster) produceIdempotent(id cluster.BrokerID, tp cluster.TopicPar
 }
 
 // unhurried has followers stay in the ISR that have not been told of their role.
-func unhurried(config *Config) { config.FollowerSilenceMax = 10 * time.Minute }
+func unhurried(config *Config) {
+	config.FollowerSilenceMax = 10 * time.Minute
+	config.ConfirmationWaitMax = 10 * time.Minute
+	config.StallCheckEvery = 10 * time.Minute
+}
 
 func TestAHandoverDoublesNothingWithAcksAll(t *testing.T) {
 	c := newTestCluster(t, 2, unhurried)

@@ -29,7 +29,7 @@ func (m *Manager) newFetchers() *fetcher.Set {
 		Source: fetcher.Source{Network: c.Peers, Options: options, ReplicaID: c.Self, BrokerEpoch: c.Epoch},
 		Runner: m.background, Logger: m.logger, OnDenied: c.OnDenied, PerLeader: c.NumFetchers, Prompt: true,
 		MinBytes: c.FetchMinBytes, PartitionMaxBytes: c.FetchMaxBytes, TotalMaxBytes: c.FetchResponseMaxBytes,
-		MaxWait: c.FetchMaxWait, Timeout: c.SocketTimeout, Backoff: c.FetchBackoff, CheckEvery: c.FollowerSilenceMax,
+		MaxWait: c.FetchMaxWait, Timeout: c.SocketTimeout, Backoff: c.FetchBackoff, CheckEvery: c.StallCheckEvery,
 	})
 }
 

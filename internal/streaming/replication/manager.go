@@ -85,6 +85,8 @@ func newManager(config Config, runner background.Runner) *Manager {
 
 func (c *Config) setDefaults() {
 	c.FollowerSilenceMax = cmp.Or(c.FollowerSilenceMax, time.Second)
+	c.ConfirmationWaitMax = cmp.Or(c.ConfirmationWaitMax, time.Second)
+	c.StallCheckEvery = cmp.Or(c.StallCheckEvery, time.Second)
 	c.FetchBackoff = cmp.Or(c.FetchBackoff, 10*time.Millisecond)
 	c.PauseLimit = cmp.Or(c.PauseLimit, background.PauseLimit)
 	if c.Logger == nil {

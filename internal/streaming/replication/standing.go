@@ -59,7 +59,7 @@ func (m *Manager) untold(id cluster.BrokerID) bool {
 // Awaited reports whether a follower has just stopped fetching. The witness then has to find out why before a hold ends.
 func (m *Manager) Awaited(id cluster.BrokerID) bool {
 	unconfirmed := m.activity.unconfirmedFor(id, m.now())
-	return unconfirmed > admission.UnconfirmedMax && unconfirmed < m.config.FollowerSilenceMax
+	return unconfirmed > admission.UnconfirmedMax && unconfirmed < m.config.ConfirmationWaitMax
 }
 
 // doubt is the broker's standing when an append has been written.

@@ -196,7 +196,7 @@ func TestAcks1WaitsOnlyWhileTheLeaderMayBeCutOff(t *testing.T) {
 		"the ensemble is away, too":              {supported, 20 * time.Minute, 20 * time.Minute, true},
 		"it is away, and one follower confirms":  {supported, 0, 20 * time.Minute, false},
 	} {
-		c := newTestCluster(t, 3, func(config *Config) { config.FollowerSilenceMax = 10 * time.Minute })
+		c := newTestCluster(t, 3, unhurried)
 		c.elect(t0, 1, ids(1, 2, 3), 1)
 		m := c.brokers[1].manager
 		m.SetStatus(test.status)
@@ -243,7 +243,7 @@ func TestADrainWithoutAnElectionAcknowledgesNothingThatItRefused(t *testing.T) {
 }
 
 func TestAcks1AlsoWaitsBelowMinInsyncReplicas(t *testing.T) {
-	c := newTestCluster(t, 3, func(config *Config) { config.FollowerSilenceMax = 10 * time.Minute })
+	c := newTestCluster(t, 3, unhurried)
 	c.topic.MinInsyncReplicas = 3
 	c.elect(t0, 1, ids(1, 2, 3), 1)
 	c.elect(t0, 1, ids(1, 2), 1)
