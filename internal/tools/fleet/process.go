@@ -6,6 +6,7 @@ package fleet
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,6 +20,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/platform/invariant"
 )
 
 // ReadyPrefix begins the one line that every server prints on stdout when it serves.
@@ -162,6 +164,9 @@ func readLog(stderr io.Reader, spec ProcessSpec, logFile *os.File, tail *lastLin
 			_, _ = logFile.Write(append(line[:len(line):len(line)], '\n')) // a diagnostic copy: losing it changes no result
 		}
 		tail.add(string(line))
+		if bytes.Contains(line, []byte(invariant.Message)) { // the server continues, and a test would not notice
+			invariant.FailCheck(spec.Name + ": " + string(line))
+		}
 		if spec.OnLog != nil {
 			if parsed, ok := parseLog(spec.Name, line); ok {
 				spec.OnLog(parsed)
