@@ -124,11 +124,13 @@ func (l *Log) ProvenOffset() cluster.Offset {
 }
 
 // SetHighWatermark sets the offset below which records are committed. Retention and the last stable
-// offset depend on it. The log clamps it to its own offsets. It may go back.
-func (l *Log) SetHighWatermark(offset cluster.Offset) {
+// offset depend on it. The log clamps it to its own offsets, and returns its start and end. It may go back.
+func (l *Log) SetHighWatermark(offset cluster.Offset) (logStart, end cluster.Offset) {
 	p := l.published
 	p.Lock()
 	l.published.setHighWatermarkLocked(min(max(offset, p.start), p.end))
+	logStart = p.logStart
+	end = p.end
 	pending := p.hasUnstable
 	p.Unlock()
 	if pending {
@@ -136,6 +138,7 @@ func (l *Log) SetHighWatermark(offset cluster.Offset) {
 		defer l.writer.Unlock()
 		l.writer.publishUnstable()
 	}
+	return logStart, end
 }
 
 // publishUnstable makes the last stable offset follow the producers' state.

@@ -49,6 +49,7 @@ func (r Restorer) LowerStart(to cluster.Offset) error {
 	l.epochs.cutHistory(to)
 	p.Lock()
 	p.logStart, p.start = to, max(to, localStart)
+	p.assertOffsetsLocked()
 	p.Unlock()
 	l.writer.Unlock()
 	if err := l.pinStart(); err != nil {

@@ -65,6 +65,7 @@ func (l *Log) dropFirst(count int, start cluster.Offset) error {
 	p.Lock()
 	from := p.start
 	p.segments, p.start, p.logStart = kept, max(p.start, kept[0].base), start
+	p.setHighWatermarkLocked(max(p.highWatermark, p.start)) // a follower's may have moved back since the count
 	p.Unlock()
 	l.published.hints.clear()
 	if l.epochs.truncateFromStart(start) {

@@ -102,6 +102,7 @@ func (l *Log) LastStableOffset() cluster.Offset {
 // setHighWatermarkLocked is the only writer of the published high watermark.
 func (set *segmentSet) setHighWatermarkLocked(offset cluster.Offset) {
 	set.highWatermark = offset
+	set.assertOffsetsLocked()
 	if moved := &set.location.dir().HighWatermarkMoved; !moved.Load() { // a load is cheaper, and all appends come here
 		moved.Store(true)
 	}

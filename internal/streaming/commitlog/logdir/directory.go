@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"understudy/internal/platform/invariant"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 
@@ -39,7 +40,8 @@ type Directory struct {
 	Remover        Remover
 	Turns          Turns
 	SyncQueue      SyncQueue
-	Background     Writes // flushes, retention and checkpoints
+	Background     Writes             // flushes, retention and checkpoints
+	Violations     invariant.Reporter // of its logs
 	space          space
 
 	// Speculative adds up vfs.BytesAfterEnd for the logs. It is set before the reserve, and is called under a log's locks.
