@@ -71,6 +71,7 @@ func (r *Replica) Age(now Instant, limit time.Duration) (overdue bool) {
 	l, old := &r.lead, 0
 	for ; old < len(l.recent) && now-l.recent[old].at > Instant(limit); old++ {
 		l.due = l.recent[old].end
+		assertOrder(r, "end of due records <= end of records with acks=1", l.due, l.end)
 	}
 	l.recent = slices.Delete(l.recent, 0, old)
 	return r.highWatermark < l.due && len(r.replicas) > 1

@@ -94,6 +94,9 @@ type Change struct {
 }
 
 func (r *Replica) propose(kind pendingKind, isr []cluster.BrokerID) *Change {
+	if r.isr.pending != noChange {
+		r.broken("at most one ISR change is pending", r.isr.proposed, isr)
+	}
 	r.isr.pending = kind
 	r.isr.proposed = isr
 	r.isr.sequence++
@@ -103,6 +106,7 @@ func (r *Replica) propose(kind pendingKind, isr []cluster.BrokerID) *Change {
 }
 
 func (r *Replica) currentChange() *Change {
+	r.assertChange()
 	change := &Change{
 		Sequence: r.isr.sequence, LeaderEpoch: r.leaderEpoch, PartitionEpoch: r.partitionEpoch,
 		ISR: slices.Clone(r.isr.proposed), Recovery: r.recovery, Expands: r.isr.pending == expand, Silent: r.isr.pending == shrinkSilent,
@@ -205,6 +209,8 @@ func (r *Replica) ChangeDone(sequence uint64, committed *cluster.PartitionState,
 			r.isr.refused = true
 			return false, nil
 		}
+		r.assertEpochs(committed)
+		r.assertLeaderIn(committed.ISR)
 		r.isr.commit(committed.ISR)
 		r.eligible.adopt(committed.Eligible, env.Now) // Apache's controller has none, although it may leave the znode as it is
 		if err == nil {

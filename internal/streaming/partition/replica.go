@@ -5,8 +5,9 @@
 // released. The package has no log, clock, lock or goroutine. Time is an argument, and the caller
 // (package replication) makes one call at a time for each Replica.
 //
-// End offsets are exclusive. A leader's high watermark never moves back while it leads. The source
-// is Kafka 3.9 (kafka/cluster/Partition.scala and Replica.scala); comments name the differences.
+// End offsets are exclusive. A leader's high watermark never moves back while it leads. A Replica
+// asserts this and its other invariants (invariants.go). The source is Kafka 3.9
+// (kafka/cluster/Partition.scala and Replica.scala); comments name the differences.
 package partition
 
 import (
@@ -73,6 +74,7 @@ type Assignment struct {
 // Replica is the state of this broker's replica. The zero value is not ready; use New.
 type Replica struct {
 	settings *Settings
+	broken   Broken
 
 	role           Role
 	leader         cluster.BrokerID
@@ -126,9 +128,10 @@ type remote struct {
 
 // New returns a replica without a role, with the checkpointed high watermark. Up to proven, the log
 // is known to hold the records for which that high watermark was saved.
-func New(settings *Settings, highWatermark, proven cluster.Offset) *Replica {
+func New(settings *Settings, highWatermark, proven cluster.Offset, broken Broken) *Replica {
 	return &Replica{
 		settings:       settings,
+		broken:         broken,
 		leader:         cluster.NoBroker,
 		leaderEpoch:    cluster.NoLeaderEpoch,
 		partitionEpoch: -1,
@@ -185,6 +188,7 @@ func (r *Replica) MakeLeader(assignment *Assignment, logStart, logEnd cluster.Of
 	newEpoch := assignment.LeaderEpoch > r.leaderEpoch
 	predecessor := r.leader
 	r.adopt(assignment)
+	r.assertLeaderIn(assignment.ISR)
 	r.isr.commit(assignment.ISR)
 	// As in Kafka, every leader counts as recovered. Its next AlterPartition tells the controller.
 	r.recovery = cluster.Recovered
@@ -232,6 +236,7 @@ func (r *Replica) MakeFollower(assignment *Assignment) (accepted bool) {
 }
 
 func (r *Replica) adopt(assignment *Assignment) {
+	r.assertEpochs(&assignment.PartitionState)
 	r.leader = assignment.Leader
 	r.leaderEpoch = assignment.LeaderEpoch
 	r.partitionEpoch = assignment.PartitionEpoch
@@ -319,10 +324,18 @@ func (r *Replica) Truncated(logStart, logEnd cluster.Offset) {
 }
 
 func (r *Replica) clampHighWatermark(logStart, logEnd cluster.Offset) {
-	r.highWatermark = max(min(r.highWatermark, logEnd), logStart)
+	r.setHighWatermark(max(min(r.highWatermark, logEnd), logStart))
 }
 
-// advanceHighWatermark is the only place where a leader's high watermark moves: to the smallest log
+// setHighWatermark is the only writer of a leader's high watermark.
+func (r *Replica) setHighWatermark(offset cluster.Offset) {
+	if r.role == Leader {
+		assertOrder(r, "leader's high watermark <= its next one", r.highWatermark, offset)
+	}
+	r.highWatermark = offset
+}
+
+// advanceHighWatermark is the only place where a leader commits records: up to the smallest log
 // end of the leader, the maximal ISR, and the followers about to join it. The high watermark does
 // not move while the committed ISR is smaller than the effective min ISR, whatever the appends'
 // acks.
@@ -353,7 +366,8 @@ func (r *Replica) advanceHighWatermark(env *Environment) bool {
 	if candidate <= r.highWatermark || (!r.epochBeginSaved && candidate <= r.ledFrom) {
 		return false
 	}
-	r.highWatermark = candidate
+	r.assertCommittable(candidate)
+	r.setHighWatermark(candidate)
 	return true
 }
 

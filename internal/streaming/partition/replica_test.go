@@ -28,7 +28,7 @@ func assign(leader cluster.BrokerID, epoch cluster.LeaderEpoch, version cluster.
 
 func leaderOf(t *testing.T, logEnd cluster.Offset, isr ...cluster.BrokerID) *Replica {
 	t.Helper()
-	r := New(testSettings, 0, 0)
+	r := New(testSettings, 0, 0, panicIfBroken)
 	if taken, _ := r.MakeLeader(assign(1, 5, 10, isr...), 0, logEnd, at(second)); !taken {
 		t.Fatal("leadership not taken")
 	}
@@ -176,7 +176,7 @@ func TestHighWatermarkWaitsForTheISR(t *testing.T) {
 }
 
 func TestHighWatermarkStandsBelowMinISR(t *testing.T) {
-	r := New(testSettings, 0, 0)
+	r := New(testSettings, 0, 0, panicIfBroken)
 	env := &Environment{Now: second, MinISR: 2, Alive: alive}
 	r.MakeLeader(assign(1, 5, 10, 1), 0, 10, env)
 	if r.Appended(20, env) || r.HighWatermark() != 0 {
@@ -191,7 +191,7 @@ func TestHighWatermarkStandsBelowMinISR(t *testing.T) {
 	// A topic with fewer replicas than min.insync.replicas needs all of them.
 	single := assign(1, 5, 10, 1)
 	single.Replicas = []cluster.BrokerID{1}
-	r = New(testSettings, 0, 0)
+	r = New(testSettings, 0, 0, panicIfBroken)
 	if _, moved := r.MakeLeader(single, 0, 10, env); !moved || r.HighWatermark() != 10 {
 		t.Errorf("single replica: high watermark %d", r.HighWatermark())
 	}
@@ -327,7 +327,7 @@ func TestExpandConditions(t *testing.T) {
 	if _, change := r.FollowerFetched(&FollowerFetch{Replica: 2, Offset: 10}, dead); change != nil {
 		t.Error("a dead broker joined")
 	}
-	r = New(testSettings, 4, 4)
+	r = New(testSettings, 4, 4, panicIfBroken)
 	r.MakeLeader(assign(1, 5, 10, 1, 3), 0, 10, at(second)) // high watermark 4, epoch started at 10
 	if _, change := fetched(r, 2, 6, second); change != nil {
 		t.Error("joined below the start of the epoch")
@@ -513,7 +513,7 @@ func TestAcknowledgementBelowMinISR(t *testing.T) {
 }
 
 func TestFollowerHighWatermark(t *testing.T) {
-	r := New(testSettings, 3, 3)
+	r := New(testSettings, 3, 3, panicIfBroken)
 	r.MakeFollower(assign(2, 1, 1, 2))
 	for _, test := range []struct{ leader, start, end, want cluster.Offset }{
 		{5, 0, 10, 5}, {20, 0, 10, 10}, {4, 0, 10, 4}, {4, 6, 10, 6},
@@ -527,7 +527,7 @@ func TestFollowerHighWatermark(t *testing.T) {
 // After an unclean stop, a follower shows consumers only records that were certainly on disk, until
 // a leader has compared the logs.
 func TestFollowerShowsOnlyProvenRecords(t *testing.T) {
-	r := New(testSettings, 30, 20)
+	r := New(testSettings, 30, 20, panicIfBroken)
 	r.MakeFollower(assign(2, 1, 1, 2))
 	if r.Readable() != 20 || r.HighWatermark() != 30 {
 		t.Fatalf("readable up to %d, the high watermark is %d", r.Readable(), r.HighWatermark())
@@ -539,8 +539,8 @@ func TestFollowerShowsOnlyProvenRecords(t *testing.T) {
 	if r.Readable() != 30 {
 		t.Fatalf("readable up to %d under another leader", r.Readable())
 	}
-	r = New(testSettings, 30, 20)
-	r.MakeLeader(assign(1, 1, 1, 2), 0, 40, at(second))
+	r = New(testSettings, 30, 20, panicIfBroken)
+	r.MakeLeader(assign(1, 1, 1, 1, 2), 0, 40, at(second))
 	if r.Readable() != 30 {
 		t.Fatalf("a leader shows %d", r.Readable())
 	}
@@ -620,7 +620,7 @@ func TestConfirmedFollowerIsNotBehind(t *testing.T) {
 // together with the first record of the new leadership.
 func TestHighWatermarkWaitsForTheNote(t *testing.T) {
 	begin := func(highWatermark cluster.Offset, replicas ...cluster.BrokerID) *Replica {
-		r := New(testSettings, highWatermark, highWatermark)
+		r := New(testSettings, highWatermark, highWatermark, panicIfBroken)
 		assignment := assign(1, 5, 10, replicas...)
 		assignment.Replicas = replicas
 		r.MakeLeader(assignment, 0, 10, at(second))

@@ -20,7 +20,9 @@ func TestDefaultsOfManyTopics(t *testing.T) {
 	allocated := func(topics int) uint64 {
 		for i := range topics { // they share one log, to save the test's time
 			tp := cluster.TopicPartition{Topic: fmt.Sprintf("topic-%d", i)}
-			m.partitions.add(&hosted{m: m, tp: tp, log: log, replica: partition.New(&m.settings, 0, 0)})
+			h := &hosted{m: m, tp: tp, log: log}
+			h.replica = partition.New(&m.settings, 0, 0, h.broken)
+			m.partitions.add(h)
 		}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)

@@ -123,6 +123,7 @@ func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effe
 	op.moved, op.logs = append(op.moved, part), append(op.logs, h.log)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.assertWithinLocked(h.log.StartOffset(), h.log.EndOffset())
 	h.waiters.wakeSessions(effects)                          // followers with a quiet partition need the new log start
 	if result.Err = h.leadershipError(); result.Err != nil { // the role may have ended; no event would end a wait
 		return

@@ -159,7 +159,8 @@ func (h *hosted) usableLocked() error {
 // highWatermarkMovedLocked follows a change of the high watermark, of the committed ISR or of the
 // role: it updates the log, releases appends and wakes consumers.
 func (h *hosted) highWatermarkMovedLocked(effects *effects) {
-	h.log.SetHighWatermark(h.replica.HighWatermark())
+	logStart, logEnd := h.log.SetHighWatermark(h.replica.HighWatermark())
+	h.assertWithinLocked(logStart, logEnd)
 	h.takeReleasedLocked(effects)
 	h.waiters.wakeConsumers(h.replica.Readable(), effects)
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"understudy/internal/platform/invariant"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/fetcher"
@@ -43,6 +44,7 @@ type Manager struct {
 	repairer    *repair.Repairer
 	unhosted    unhostedFetches
 	roleChanges roleChanges
+	violations  invariant.Reporter
 	leaving     atomic.Bool // see Leave
 	ending      atomic.Bool // see SetEnding
 	closed      atomic.Bool // see SetClosed

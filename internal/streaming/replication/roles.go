@@ -306,7 +306,7 @@ func (w *roleWork) hostNew(tp cluster.TopicPartition, id cluster.TopicID, isNew 
 	}
 	// The log's high watermark is the checkpointed one, limited to the log's range.
 	h := &hosted{m: m, tp: tp, log: log, since: w.brokerEpoch, minISR: int(read.config.MinInsyncReplicas), topicID: log.TopicID()}
-	h.replica = partition.New(&m.settings, log.HighWatermark(), log.ProvenOffset())
+	h.replica = partition.New(&m.settings, log.HighWatermark(), log.ProvenOffset(), h.broken)
 	h.setDurableLocked(read.config.FlushMessages)
 	m.partitions.add(h)
 	return h, nil
