@@ -129,7 +129,7 @@ var streamingBugs = []mutant.Bug{
 	{
 		Name:    "high watermark moves back",
 		Edits:   when(inPartition+"replica.go", "candidate <= r.highWatermark", "candidate == r.highWatermark"),
-		Proves:  []string{"hw-goes-back"},
+		Proves:  []string{"hw-goes-back", "assertion"},
 		Because: "records that were readable no longer are",
 	},
 	{

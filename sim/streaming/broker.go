@@ -160,7 +160,8 @@ func (b *broker) logger() *slog.Logger {
 	if b.w.sites != nil {
 		who = b.w.id
 	}
-	return b.w.Logger(who, slog.LevelDebug).With("broker", int(b.id))
+	trace := b.w.Logger(who, slog.LevelDebug).Handler()
+	return slog.New(assertionHandler{trace, b}).With("broker", int(b.id))
 }
 
 // listening reports whether the broker serves requests.

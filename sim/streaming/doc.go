@@ -198,6 +198,7 @@
 //	read, recovery, disk   logs can be opened and read, and are given up only after a fault
 //	identical-state        two machines with the same entries have the same state, also after a snapshot
 //	session-life           no ephemeral znode survives its session, and no process takes the session of one that runs
+//	assertion              no assertion in the product fails: see package invariant
 //	no-convergence         after the last fault, everything is replicated, acknowledged and read in the end
 //	no-progress            every step ends, and so does the run
 //
