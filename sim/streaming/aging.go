@@ -12,7 +12,6 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/standby/plan"
-	"understudy/internal/streaming/tiering"
 	"understudy/internal/streaming/txn"
 	"understudy/sim/engine"
 )
@@ -104,7 +103,7 @@ func newLifetime(r *engine.Run) *lifetime {
 	}
 	if r.Seed&withTiering != 0 {
 		c.tier = tierConfig{
-			Config:  tiering.Config{Enabled: true, Interval: awake / 2, FetchWait: 200 * time.Millisecond, Memory: 1 << 20, MetadataPartitions: 1},
+			Config:  tierSettings(awake/2, 1<<20, 1),
 			localMs: day.Milliseconds(), localBytes: -1, totalBytes: -1,
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"understudy/internal/coordination/jute"
 	keys "understudy/internal/process/config"
 	"understudy/internal/streaming/background"
 	streaming "understudy/internal/streaming/broker"
@@ -16,35 +15,81 @@ import (
 	"understudy/internal/streaming/group"
 	consumerprotocol "understudy/internal/streaming/group/consumer"
 	"understudy/internal/streaming/replication"
+	"understudy/internal/streaming/tiering"
 	"understudy/internal/streaming/tiering/archive"
 	"understudy/internal/streaming/txn"
 )
 
 const messageMaxBytes = 2000
 
-// steppedConfig has Kafka's settings, with times and sizes that fit a run of some seconds.
+// settings returns the product's defaults, except for those that a run cannot use. The copy shares its maps and slices
+// with all runs, so replace them instead of changing them.
+func (b *broker) settings() *keys.Broker {
+	w := b.w
+	s := *keys.DefaultBroker()
+
+	s.ID = b.id
+	s.Rack = b.rack
+	s.NewClusterID = w.id
+	s.AdvertisedListeners = []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: hostOf(b.id), Port: 9092}}
+
+	// These would reach the real machine.
+	s.Listeners = nil          // a start tries their ports
+	s.LogDirs = nil            // a start looks for their devices
+	s.AutoCreateTopics = false // its handler uses chance and the time
+
+	// The seed has drawn these.
+	s.Values = map[string]string{"min.insync.replicas": strconv.Itoa(w.config.minISR)}
+	s.ZooKeeperSessionTimeout = w.config.sessionTimeout
+	s.SilenceTimeout = w.config.silenceTimeout
+	s.ACLs = w.config.reconfigures
+	s.AllowWithoutACL = true
+	if w.config.tier.Enabled {
+		s.Tiering = w.config.tier.Config
+	}
+	if w.Seed%2 == 1 { // groups use the first one: here range, otherwise uniform
+		s.ConsumerAssignors = consumerprotocol.Assignors()
+	}
+
+	// Times that pass within a run of some seconds.
+	s.ZooKeeperConnectionTimeout = 5 * time.Second
+	s.ControllerSocketTimeout = 400 * time.Millisecond
+	s.RequestTimeout = 500 * time.Millisecond
+	s.ElectionReplicaWait = replicaWait
+	s.LeaderImbalanceCheckInterval = w.Between(time.Second, 3*time.Second)
+	s.GroupMinSessionTimeout = 200 * time.Millisecond
+	s.GroupInitialRebalanceDelay = 60 * time.Millisecond
+	s.ConsumerSessionTimeout = memberSession
+	s.ConsumerHeartbeatInterval = 100 * time.Millisecond
+	s.OffsetsRetentionCheckInterval = w.Between(500*time.Millisecond, time.Second)
+	s.OffsetsCommitTimeout = 500 * time.Millisecond
+
+	// Limits that a few small clients reach.
+	s.MessageMaxBytes = messageMaxBytes
+	s.FetchMaxBytes = 5000
+	s.MaxFetchSessions = 8
+	s.OffsetsLoadBufferBytes = 500
+	s.Transactions.LoadBufferBytes = 500
+	return &s
+}
+
+// tierSettings returns the product's defaults for tiered storage, turned on.
+func tierSettings(interval time.Duration, memory int64, metadataPartitions int) tiering.Config {
+	s := keys.DefaultBroker().Tiering
+	s.Enabled = true
+	s.Interval = interval
+	s.Memory = memory
+	s.MetadataPartitions = metadataPartitions
+	s.FetchWait = 200 * time.Millisecond
+	s.DeleteDelay = 0 // a run checks that unneeded copies go
+	return s
+}
+
+// steppedConfig has a broker's settings and its simulated surroundings.
 func (b *broker) steppedConfig() streaming.SteppedConfig {
 	w, loops, owners := b.w, b.loops, b.owners
 	config := streaming.SteppedConfig{
-		Broker: &keys.Broker{
-			ID: b.id, Rack: b.rack, NewClusterID: w.id, InterBrokerListener: "PLAINTEXT",
-			Values:                  map[string]string{"min.insync.replicas": strconv.Itoa(w.config.minISR)},
-			AdvertisedListeners:     []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: hostOf(b.id), Port: 9092}},
-			ZooKeeperSessionTimeout: w.config.sessionTimeout, ZooKeeperConnectionTimeout: 5 * time.Second, ZooKeeperRequestMaxBytes: jute.DefaultMaxBuffer,
-			AutoLeaderRebalance: true, LeaderImbalancePerBroker: 10, LeaderImbalanceCheckInterval: w.Between(time.Second, 3*time.Second),
-			DeleteTopics: true, ControllerSocketTimeout: 400 * time.Millisecond, RequestTimeout: 500 * time.Millisecond,
-			ACLs: w.config.reconfigures, AllowWithoutACL: true, QuotaSamples: keys.DefaultBroker().QuotaSamples, QuotaSample: keys.DefaultBroker().QuotaSample,
-			SilenceTimeout: w.config.silenceTimeout, ElectionReplicaWait: replicaWait,
-			FetchMaxBytes: 5000, MaxFetchSessions: 8, MessageMaxBytes: messageMaxBytes, Tiering: w.config.tier.Config,
-
-			GroupMinSessionTimeout: 200 * time.Millisecond, GroupInitialRebalanceDelay: 60 * time.Millisecond, GroupMaxSize: keys.DefaultBroker().GroupMaxSize,
-			GroupMaxSessionTimeout: keys.DefaultBroker().GroupMaxSessionTimeout, OffsetsCommitRequiredAcks: -1,
-			OffsetsRetention: time.Hour, OffsetsRetentionCheckInterval: w.Between(500*time.Millisecond, time.Second),
-			OffsetMetadataMaxBytes: 100, OffsetsCommitTimeout: 500 * time.Millisecond, OffsetsLoadBufferBytes: 500,
-			ConsumerProtocol: true, ConsumerAssignors: consumerprotocol.Assignors(),
-			ConsumerSessionTimeout: memberSession, ConsumerHeartbeatInterval: 100 * time.Millisecond, ConsumerMaxSize: 10,
-			Transactions: keys.Transactions{MaxTimeout: time.Minute, Expiration: 7 * 24 * time.Hour, ExpirationInterval: time.Hour, LoadBufferBytes: 500},
-		},
+		Broker: b.settings(),
 		Surroundings: streaming.Surroundings{
 			NewRunner: func() background.Runner { return countingRunner{background.NewStepped(b.clock, loops), owners} },
 			Network:   peersOf{b}, Ping: peersOf{b}.ping, StoreTimeout: 400 * time.Millisecond,
@@ -170,7 +215,6 @@ func (w *world) flusherInterval() time.Duration {
 func useDefaults(config *streaming.SteppedConfig) {
 	usual := keys.DefaultBroker()
 	config.ControllerSocketTimeout, config.RequestTimeout = usual.ControllerSocketTimeout, usual.RequestTimeout
-	config.ControlledShutdownMaxRetries, config.ControlledShutdownRetryBackoff = usual.ControlledShutdownMaxRetries, usual.ControlledShutdownRetryBackoff
 	config.LeaderImbalanceCheckInterval, config.OffsetsRetentionCheckInterval = usual.LeaderImbalanceCheckInterval, usual.OffsetsRetentionCheckInterval
 	config.FetchMaxBytes, config.MaxFetchSessions, config.ElectionReplicaWait = usual.FetchMaxBytes, usual.MaxFetchSessions, scriptedReplicaWait
 	config.Replication.Settings, config.Replication.PauseLimit = replication.Settings(usual.Replication), background.PauseLimit

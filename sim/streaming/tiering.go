@@ -73,10 +73,7 @@ func drawTiering(seed uint64, scale float64) (config, []engine.Action) {
 func (c *config) drawTier(rng *rand.Rand) {
 	limit := func(low, high int64) int64 { return []int64{-1, low + rng.Int64N(high-low)}[rng.IntN(2)] }
 	c.tier = tierConfig{
-		Config: tiering.Config{
-			Enabled: true, Interval: engine.Between(rng, 30*time.Millisecond, 300*time.Millisecond), FetchWait: 200 * time.Millisecond,
-			Memory: 256 << 10 << rng.IntN(4), MetadataPartitions: 1 + rng.IntN(2),
-		},
+		Config:  tierSettings(engine.Between(rng, 30*time.Millisecond, 300*time.Millisecond), 256<<10<<rng.IntN(4), 1+rng.IntN(2)),
 		localMs: 100 + rng.Int64N(1500), localBytes: limit(0, 3000), totalMs: limit(4000, 12000), totalBytes: limit(3000, 15000),
 	}
 }
