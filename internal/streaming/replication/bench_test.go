@@ -69,7 +69,7 @@ func BenchmarkAcksAllLatency(b *testing.B) {
 	c := newTestCluster(b, 3, nil)
 	c.elect(t0, 1, ids(1, 2, 3))
 	batch := kilobyteBatch(b, 1)
-	done := make(chan struct{})
+	done := make(chan struct{}, 1) // if the followers are quick, Append itself calls back
 	b.ReportAllocs()
 	b.ResetTimer()
 	for range b.N {
