@@ -204,7 +204,7 @@ func TestNoContentOfABadBatchHidesIntactOnes(t *testing.T) {
 			data := content(t, disk, path)
 			flushed := len(data)
 			for i := range cluster.Offset(1 + after) {
-				large := record.Batch(batchOf(t, record.DefaultOptions(), 1, string(value)))
+				large := batchOf(t, record.DefaultOptions(), 1, string(value))
 				large.SetBaseOffset(before + i)
 				large.SetLeaderEpoch(record.Batch(data).LeaderEpoch())
 				data = append(data, large...)
