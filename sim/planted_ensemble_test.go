@@ -32,7 +32,7 @@ var ruleBugs = []mutant.Bug{
 	},
 	{
 		Name:    "only the first notification of a change counts",
-		Edits:   when(inRegistry+"configs.go", "sequence <= c.last", "c.last >= 0"),
+		Edits:   expr(inRegistry+"notifications.go", "c.next.Load() < end", "c.next.Load() < min(end, 1)"),
 		Proves:  []string{"change-unapplied"},
 		Because: "the brokers keep old settings and quotas",
 	},

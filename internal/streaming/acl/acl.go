@@ -7,6 +7,7 @@ package acl
 
 import (
 	"slices"
+	"sort"
 	"strings"
 
 	"understudy/internal/streaming/access"
@@ -56,105 +57,16 @@ type Binding struct {
 	Entry
 }
 
-// Table is the content of all lists. It does not change.
-type Table struct {
-	// SuperUsers may do everything.
-	SuperUsers []string
-	// AllowUnlisted allows everything on resources without an entry
-	// (allow.everyone.if.no.acl.found).
-	AllowUnlisted bool
-
-	lists   map[Pattern][]Entry
-	lengths map[access.Kind][]int // lengths of all prefixes in lists, ascending
-}
-
-// Empty reports whether there are no entries.
-func (t *Table) Empty() bool { return len(t.lists) == 0 }
-
-// NewTable indexes the entries by their pattern.
-func NewTable(bindings []Binding, superUsers []string, allowUnlisted bool) *Table {
-	t := &Table{SuperUsers: superUsers, AllowUnlisted: allowUnlisted, lists: map[Pattern][]Entry{}, lengths: map[access.Kind][]int{}}
-	for _, b := range bindings {
-		t.lists[b.Pattern] = append(t.lists[b.Pattern], b.Entry)
-		if b.Type != Prefixed {
-			continue
-		}
-		lengths := t.lengths[b.Kind]
-		if at, found := slices.BinarySearch(lengths, len(b.Name)); !found {
-			t.lengths[b.Kind] = slices.Insert(lengths, at, len(b.Name))
-		}
-	}
-	return t
+// List has the entries of a pattern.
+type List struct {
+	Pattern
+	Entries []Entry
 }
 
 // Client is the sender of a request.
 type Client struct {
 	Principal string
 	Host      string // its address
-}
-
-// Allows reports whether a client may do an operation with a resource.
-func (t *Table) Allows(client Client, operation access.Operation, resource access.Resource) bool {
-	if slices.Contains(t.SuperUsers, client.Principal) {
-		return true
-	}
-	v := t.judge(client, operation, resource)
-	if !v.listed {
-		return t.AllowUnlisted
-	}
-	return v.allowed && !v.denied
-}
-
-// Denies reports whether an entry forbids a client an operation with a resource.
-func (t *Table) Denies(client Client, operation access.Operation, resource access.Resource) bool {
-	return !slices.Contains(t.SuperUsers, client.Principal) && t.judge(client, operation, resource).denied
-}
-
-func (t *Table) judge(client Client, operation access.Operation, resource access.Resource) verdict {
-	v := verdict{client: client, operation: operation}
-	v.add(t.lists[Pattern{Literal, resource.Kind, resource.Name}])
-	v.add(t.lists[Pattern{Literal, resource.Kind, Wildcard}])
-	for _, length := range t.lengths[resource.Kind] {
-		if length > len(resource.Name) {
-			break
-		}
-		v.add(t.lists[Pattern{Prefixed, resource.Kind, resource.Name[:length]}])
-	}
-	return v
-}
-
-// AllowsAny reports whether there may be a resource of a kind with which a client may do an
-// operation.
-func (t *Table) AllowsAny(client Client, operation access.Operation, kind access.Kind) bool {
-	if slices.Contains(t.SuperUsers, client.Principal) {
-		return true
-	}
-	for pattern, entries := range t.lists { // any order: one is enough
-		if pattern.Kind != kind {
-			continue
-		}
-		v := verdict{client: client, operation: operation}
-		v.add(entries)
-		if !v.allowed || v.denied {
-			continue
-		}
-		// The pattern allows the operation. It counts unless another pattern denies all of its
-		// resources.
-		v.add(t.lists[Pattern{Literal, kind, Wildcard}])
-		for _, length := range t.lengths[kind] {
-			if length <= len(pattern.Name) && pattern.Name != Wildcard {
-				v.add(t.lists[Pattern{Prefixed, kind, pattern.Name[:length]}])
-			}
-		}
-		if !v.denied {
-			return true
-		}
-	}
-	// Some resources have no entry. AllowUnlisted holds for them, unless an entry denies all
-	// resources.
-	everything := verdict{client: client, operation: operation}
-	everything.add(t.lists[Pattern{Literal, kind, Wildcard}])
-	return t.AllowUnlisted && !everything.denied
 }
 
 // verdict combines the entries that concern a request.
@@ -164,19 +76,27 @@ type verdict struct {
 	listed, allowed, denied bool
 }
 
-func (v *verdict) add(entries []Entry) {
-	for i := range entries {
-		e := &entries[i]
-		v.listed = true
-		if e.Principal != v.client.Principal && e.Principal != Anybody || e.Host != v.client.Host && e.Host != Wildcard {
-			continue
+// add takes a list of a Table, or nil. That of the cluster, or of all topics, can name thousands of principals.
+func (v *verdict) add(list *List) {
+	if list == nil {
+		return
+	}
+	v.listed = true
+	for _, principal := range [...]string{v.client.Principal, Anybody} {
+		first := sort.Search(len(list.Entries), func(i int) bool { return list.Entries[i].Principal >= principal })
+		for i := first; i < len(list.Entries) && list.Entries[i].Principal == principal; i++ {
+			v.addEntry(&list.Entries[i])
 		}
-		switch {
-		case e.Deny:
-			v.denied = v.denied || e.Operation == v.operation || e.Operation == All
-		case e.Operation == v.operation || e.Operation == All || slices.Contains(implied[v.operation], e.Operation):
-			v.allowed = true
-		}
+	}
+}
+
+func (v *verdict) addEntry(e *Entry) {
+	switch {
+	case e.Host != v.client.Host && e.Host != Wildcard:
+	case e.Deny:
+		v.denied = v.denied || e.Operation == v.operation || e.Operation == All
+	case e.Operation == v.operation || e.Operation == All || slices.Contains(implied[v.operation], e.Operation):
+		v.allowed = true
 	}
 }
 

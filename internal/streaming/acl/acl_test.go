@@ -7,6 +7,15 @@ import (
 	"understudy/internal/streaming/access"
 )
 
+func newTable(bindings []Binding, superUsers []string, allowUnlisted bool) *Table {
+	table, lists := &Table{SuperUsers: superUsers, AllowUnlisted: allowUnlisted}, map[Pattern][]Entry{}
+	for _, b := range bindings {
+		lists[b.Pattern] = append(lists[b.Pattern], b.Entry)
+		table = table.With(List{b.Pattern, lists[b.Pattern]})
+	}
+	return table
+}
+
 func TestAllows(t *testing.T) {
 	const alice, bob = "User:alice", "User:bob"
 	allow := func(kind PatternType, name, principal string, operation access.Operation) Binding {
@@ -21,7 +30,7 @@ func TestAllows(t *testing.T) {
 		b.Host = host
 		return b
 	}
-	table := NewTable([]Binding{
+	table := newTable([]Binding{
 		allow(Literal, "songs", alice, access.Read),
 		allow(Prefixed, "log-", alice, All),
 		deny(Literal, "log-secret", Anybody, access.Read),
@@ -62,7 +71,7 @@ func TestAllows(t *testing.T) {
 	if !table.AllowsAny(Client{alice, "h"}, access.Write, access.TopicKind) || table.AllowsAny(Client{"User:eve", "h"}, access.Read, access.TopicKind) {
 		t.Error("AllowsAny is wrong")
 	}
-	lenient := NewTable([]Binding{deny(Literal, "x", alice, All)}, nil, true)
+	lenient := newTable([]Binding{deny(Literal, "x", alice, All)}, nil, true)
 	if !lenient.Allows(Client{alice, "h"}, access.Read, access.Topic("y")) || lenient.Allows(Client{bob, "h"}, access.Read, access.Topic("x")) {
 		t.Error("allow.everyone.if.no.acl.found concerns resources without any entry, and only those")
 	}
@@ -101,7 +110,7 @@ func BenchmarkAllows(b *testing.B) {
 					Pattern{Literal, access.TopicKind, fmt.Sprint("topic-", i)}, Entry{Principal: "User:alice", Host: Wildcard, Operation: access.Write},
 				}
 			}
-			table := NewTable(bindings, nil, false)
+			table := newTable(bindings, nil, false)
 			for b.Loop() {
 				if !table.Allows(Client{"User:alice", "127.0.0.1"}, access.Write, access.Topic("topic-0")) {
 					b.Fatal("not allowed")

@@ -70,8 +70,7 @@ type Broker struct {
 
 	zk           *zkmode.Broker
 	clock        zkmode.Clock
-	configs      *registry.Changes
-	tokenChanges *registry.Changes
+	changes      []*registry.Changes // of configurations, ACLs and tokens
 	dynamic      *zkmode.DynamicConfig
 	storedQuotas *zkmode.Quotas
 	senders      *zkmode.SenderCheck
@@ -210,7 +209,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	}
 	b.zk.FollowSecurityMigration(ctx)
 	b.senders = zkmode.NewSenderCheck(b.zk)
-	if err := b.dynamic.Load(ctx); err != nil {
+	if err := b.loadSettings(ctx); err != nil {
 		return err
 	}
 	if err := b.startKeystores(); err != nil {
@@ -220,6 +219,9 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 		return err
 	}
 	if err := b.startAuthorizer(ctx); err != nil {
+		return err
+	}
+	if err := b.startTokens(ctx); err != nil {
 		return err
 	}
 	b.newServer()
@@ -245,10 +247,8 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 		return err
 	}
 	b.startHandlers()
-	if err := b.startTokens(ctx); err != nil {
-		return err
-	}
 	b.server.Enable()
+	b.startSweeps()
 	b.background.Loop(b.checkAdvertised)
 	b.background.Loop(b.forgetServiceAddress)
 	b.background.Go(b.followStatesWhileUntold)
@@ -350,7 +350,22 @@ func (b *Broker) register(ctx context.Context) error {
 	return err
 }
 
-// startAuthorizer reads the access control lists, and follows their changes.
+// loadSettings reads the broker's dynamic configuration. The other configurations are read later.
+func (b *Broker) loadSettings(ctx context.Context) error {
+	configs := b.registry.ConfigChanges(func(kind, entity string) {
+		b.configChanged(kind, entity)
+		if kind == "brokers" || kind == "" {
+			_ = b.announceCordon(b.running, false) // it fails when the session has ended, and the next one announces it
+		}
+	})
+	b.changes = append(b.changes, configs)
+	if err := configs.Skip(ctx); err != nil {
+		return err
+	}
+	return b.dynamic.Load(ctx)
+}
+
+// startAuthorizer reads the access control lists.
 func (b *Broker) startAuthorizer(ctx context.Context) (err error) {
 	if !b.config.ACLs {
 		return nil
@@ -359,11 +374,11 @@ func (b *Broker) startAuthorizer(ctx context.Context) (err error) {
 		return err
 	}
 	b.config.Authorizer = b.authorizer
-	b.background.Go(b.authorizer.Run)
+	b.changes = append(b.changes, b.authorizer.Changes...)
 	return nil
 }
 
-// startTokens reads the delegation tokens, follows their changes, and lets this broker delete expired ones.
+// startTokens reads the delegation tokens.
 func (b *Broker) startTokens(ctx context.Context) error {
 	if b.config.DelegationTokens.SecretKey == "" {
 		return nil
@@ -371,11 +386,20 @@ func (b *Broker) startTokens(ctx context.Context) error {
 	if err := b.registry.EnsureTokenPaths(ctx); err != nil {
 		return err
 	}
-	b.background.Loop(b.tokenChanges.Run)
-	b.background.Loop(func(ctx context.Context) {
-		b.tokens.Expire(ctx, b.controller.Active, b.controller.Registry, &b.clock)
+	b.changes = append(b.changes, b.tokens.Changes)
+	return b.tokens.Changes.CatchUp(ctx)
+}
+
+// startSweeps lets this broker delete old notifications and expired tokens while it is the controller.
+func (b *Broker) startSweeps() {
+	b.background.Go(func(ctx context.Context) {
+		b.zk.DeleteOldNotifications(ctx, b.controller.Active, b.controller.Registry)
 	})
-	return b.tokens.LoadAll(ctx)
+	if b.config.DelegationTokens.SecretKey != "" {
+		b.background.Loop(func(ctx context.Context) {
+			b.tokens.Expire(ctx, b.controller.Active, b.controller.Registry, &b.clock)
+		})
+	}
 }
 
 // startHandlers connects the handlers of requests with the other parts.
@@ -597,7 +621,7 @@ func (b *Broker) controllerConfig() controller.Config {
 	}
 }
 
-// startController joins the election of the controller, and follows configuration changes.
+// startController joins the election of the controller, and follows the changes of configurations, ACLs and tokens.
 func (b *Broker) startController() error {
 	b.controller = controller.New(b.controllerConfig())
 	b.applyRunning()
@@ -605,24 +629,18 @@ func (b *Broker) startController() error {
 	if err := b.loadClients(); err != nil {
 		return err
 	}
-	b.configs = b.registry.ConfigChanges(func(kind, entity string) {
-		b.configChanged(kind, entity)
-		if kind == "brokers" || kind == "" {
-			_ = b.announceCordon(b.running, false) // it fails when the session has ended, and the next one announces it
-		}
-	})
-	b.tokenChanges = b.registry.TokenChanges(func(id string) { b.configChanged(tokenKind, id) })
 	b.witness = b.newWitness()
 	b.session.Follow(registration.Followers{Replicas: b.replicas, Controller: b.controller, Others: func(event zkclient.Event) {
 		b.witness.OnZkEvent(event)
 		b.addresses.OnZkEvent(event)
-		b.configs.OnEvent(event)
-		b.tokenChanges.OnEvent(event)
-		b.authorizer.OnEvent(event)
+		for _, changes := range b.changes {
+			changes.OnEvent(event)
+		}
 		b.standby.OnEvent(event)
 	}})
-	b.authorizer.OnEvent(zkclient.Event{}) // for changes since it read the lists
-	b.background.Go(b.configs.Run)
+	for _, changes := range b.changes {
+		b.background.Go(changes.Run)
+	}
 	b.standby.Start()
 	b.controller.Start()
 	b.witness.Start()

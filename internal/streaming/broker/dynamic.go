@@ -71,9 +71,6 @@ func (b *Broker) configChanged(kind, entity string) {
 	}
 }
 
-// tokenKind is the kind of entity that a delegation token is. Kafka's kinds have no such name.
-const tokenKind = "delegation token"
-
 // loadClients reads the credentials and the quotas of all clients.
 func (b *Broker) loadClients() error {
 	if err := b.users.LoadAll(b.running); err != nil {
@@ -108,11 +105,6 @@ func (b *Broker) readConfig(kind, entity string) error {
 			}
 		}
 		return b.storedQuotas.Load(b.running, kind, entity)
-	case tokenKind:
-		if entity == "" {
-			return b.tokens.LoadAll(b.running)
-		}
-		return b.tokens.Load(b.running, entity)
 	case "brokers":
 		if entity != defaultEntity && entity != strconv.Itoa(int(b.id)) {
 			return nil

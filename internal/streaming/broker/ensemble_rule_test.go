@@ -22,12 +22,13 @@ import (
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/acl"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
 )
 
-// laggingMember lacks the znodes whose paths end in "/new", until the session syncs or writes.
+// laggingMember lacks the znodes whose paths end in "/new", and all notifications of ACLs, until the session syncs or writes.
 type laggingMember struct {
 	registry.Store
 	lags atomic.Bool
@@ -47,6 +48,9 @@ func (m *laggingMember) DoAll(ctx context.Context, ops []zkclient.Op) []zkclient
 			break
 		}
 		results[i].Children = slices.DeleteFunc(results[i].Children, func(name string) bool { return name == "new" })
+		if ops[i].Path == "/kafka-acl-changes" {
+			results[i].Stat = jute.Stat{}
+		}
 		if strings.HasSuffix(ops[i].Path, "/new") {
 			results[i] = zkclient.Result{Err: jute.NoNode}
 		}
@@ -69,11 +73,11 @@ func TestRequestsAtABrokerWhoseMemberLags(t *testing.T) {
 	c.brokers[2].registry.Attach(member)
 
 	t.Run("a right is revoked", func(t *testing.T) {
+		member.lags.Store(true)
 		askBroker[kmsg.Response](c, 1, &kmsg.CreateACLsRequest{Version: 1, Creations: []kmsg.CreateACLsRequestCreation{{
 			ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "new", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 			Principal: "User:alice", Host: "*", Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeAllow,
 		}}})
-		member.lags.Store(true)
 		deleted := askBroker[*kmsg.DeleteACLsResponse](c, 2, &kmsg.DeleteACLsRequest{Version: 1, Filters: []kmsg.DeleteACLsRequestFilter{{
 			ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
 			Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
@@ -83,6 +87,20 @@ func TestRequestsAtABrokerWhoseMemberLags(t *testing.T) {
 		}
 	})
 
+	t.Run("a right is described", func(t *testing.T) {
+		member.lags.Store(true)
+		must.NoError(t, c.brokers[1].registry.ChangeACL(t.Context(), acl.Pattern{Type: acl.Literal, Kind: access.GroupKind, Name: "new"},
+			func([]acl.Entry) []acl.Entry {
+				return []acl.Entry{{Principal: "User:alice", Host: "*", Operation: access.Read}}
+			}))
+		described := askBroker[*kmsg.DescribeACLsResponse](c, 2, &kmsg.DescribeACLsRequest{
+			Version: 1, ResourceType: kmsg.ACLResourceTypeGroup, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+			Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+		})
+		if len(described.Resources) != 1 {
+			t.Errorf("described %+v", described)
+		}
+	})
 	t.Run("a quota is described and removed", func(t *testing.T) {
 		alter := func(id int, remove bool) {
 			askBroker[kmsg.Response](c, id, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{

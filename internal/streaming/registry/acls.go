@@ -10,7 +10,9 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/acl"
@@ -24,10 +26,12 @@ const (
 	pathACLs               = "/kafka-acl" // also the generation of all ACLs; see change
 	pathACLChanges         = "/kafka-acl-changes"
 	pathExtendedACLChanges = "/kafka-acl-extended-changes"
-	aclChangePrefix        = "/acl_changes_"
 )
 
-var aclRoots = map[acl.PatternType]string{acl.Literal: pathACLs, acl.Prefixed: "/kafka-acl-extended/prefixed"}
+var (
+	aclRoots          = map[acl.PatternType]string{acl.Literal: pathACLs, acl.Prefixed: "/kafka-acl-extended/prefixed"}
+	aclChangePrefixes = map[acl.PatternType]string{acl.Literal: pathACLChanges + "/acl_changes_", acl.Prefixed: pathExtendedACLChanges + "/acl_changes_"}
+)
 
 // The names of resource kinds and operations in znodes.
 var (
@@ -138,58 +142,96 @@ func (r *Registry) EnsureACLPaths(ctx context.Context) error {
 	return r.ensure(ctx, paths)
 }
 
-// ACLs reads all ACLs. Before that, it sets watches on the change notifications. IsACLChange
-// recognises the events of these watches.
-func (r *Registry) ACLs(ctx context.Context) ([]acl.Binding, error) {
-	for _, path := range []string{pathACLChanges, pathExtendedACLChanges} {
-		changes, err := r.contents(ctx, path, true)
+// ACLs reads all ACLs.
+func (r *Registry) ACLs(ctx context.Context) (bindings []acl.Binding, err error) {
+	for _, patternType := range slices.Sorted(maps.Keys(aclRoots)) {
+		lists, err := r.listsOfType(ctx, patternType)
 		if err != nil {
-			return nil, fmt.Errorf("follow the changes of ACLs: %w", err)
+			return nil, err
 		}
-		r.deleteOld(ctx, changes)
-	}
-	var patterns []acl.Pattern
-	var lists, reads []Op
-	for _, kind := range slices.Sorted(maps.Keys(aclKinds)) {
-		for _, patternType := range slices.Sorted(maps.Keys(aclRoots)) {
-			patterns = append(patterns, acl.Pattern{Type: patternType, Kind: kind})
-			lists = append(lists, Op{Kind: OpChildren, Path: strings.TrimSuffix(aclPath(acl.Pattern{Type: patternType, Kind: kind}), "/")})
-		}
-	}
-	var found []acl.Pattern
-	for i, result := range r.Execute(ctx, nil, lists) {
-		if result.Err != nil && !errors.Is(result.Err, ErrNoNode) {
-			return nil, fmt.Errorf("list %s: %w", lists[i].Path, result.Err)
-		}
-		for _, name := range result.Children {
-			pattern := acl.Pattern{Type: patterns[i].Type, Kind: patterns[i].Kind, Name: name}
-			found, reads = append(found, pattern), append(reads, Op{Kind: OpGet, Path: aclPath(pattern)})
-		}
-	}
-	var bindings []acl.Binding
-	for i, result := range r.Execute(ctx, nil, reads) {
-		if errors.Is(result.Err, ErrNoNode) {
-			continue
-		}
-		if result.Err != nil {
-			return nil, fmt.Errorf("read %s: %w", reads[i].Path, result.Err)
-		}
-		entries, err := decodeACL(reads[i].Path, result.Data)
-		for _, entry := range entries {
-			if entry.Stored != "" {
-				r.logger.Warn("an access control list has an unreadable entry, which allows nothing and denies what it may deny",
-					"path", reads[i].Path, "entry", entry.Stored, "error", err)
+		for _, list := range lists {
+			for _, entry := range list.Entries {
+				bindings = append(bindings, acl.Binding{Pattern: list.Pattern, Entry: entry})
 			}
-			bindings = append(bindings, acl.Binding{Pattern: found[i], Entry: entry})
 		}
 	}
 	return bindings, nil
 }
 
-// IsACLChange reports whether an event announces a change of ACLs. The caller then reads them
-// again.
-func IsACLChange(event zkclient.Event) bool {
-	return event.Path == pathACLChanges || event.Path == pathExtendedACLChanges
+func (r *Registry) listsOfType(ctx context.Context, patternType acl.PatternType) ([]acl.List, error) {
+	kinds := slices.Sorted(maps.Keys(aclKinds))
+	ops := make([]Op, len(kinds))
+	for i, kind := range kinds {
+		ops[i] = Op{Kind: OpChildren, Path: aclRoots[patternType] + "/" + aclKinds[kind]}
+	}
+	var patterns []acl.Pattern
+	for i, result := range r.Execute(ctx, nil, ops) {
+		if result.Err != nil && !errors.Is(result.Err, ErrNoNode) {
+			return nil, fmt.Errorf("list %s: %w", ops[i].Path, result.Err)
+		}
+		for _, name := range result.Children {
+			patterns = append(patterns, acl.Pattern{Type: patternType, Kind: kinds[i], Name: name})
+		}
+	}
+	return r.listsOf(ctx, patterns)
+}
+
+// listsOf returns a list for each pattern. It has no entries if the pattern has no znode, or cannot have one.
+func (r *Registry) listsOf(ctx context.Context, patterns []acl.Pattern) ([]acl.List, error) {
+	ops, lists := make([]Op, len(patterns)), make([]acl.List, len(patterns))
+	for i, pattern := range patterns {
+		ops[i], lists[i].Pattern = Op{Kind: OpGet, Path: aclPath(pattern)}, pattern
+	}
+	for i, result := range r.readInParts(ctx, ops) {
+		if errors.Is(result.Err, ErrNoNode) || errors.Is(result.Err, jute.BadArguments) {
+			continue
+		}
+		if result.Err != nil {
+			return nil, fmt.Errorf("read %s: %w", ops[i].Path, result.Err)
+		}
+		entries, err := decodeACL(ops[i].Path, result.Data)
+		for _, entry := range entries {
+			if entry.Stored != "" {
+				r.logger.Warn("an access control list has an unreadable entry, which allows nothing and denies what it may deny",
+					"path", ops[i].Path, "entry", entry.Stored, "error", err)
+			}
+		}
+		lists[i].Entries = entries
+	}
+	return lists, nil
+}
+
+// ACLChanges returns a follower of the ACLs whose patterns have a type. It calls use with the lists that have changed. With
+// all, these are all lists of the type: at first, and if the follower does not know which ones have changed.
+func (r *Registry) ACLChanges(patternType acl.PatternType, use func(lists []acl.List, all bool)) *Changes {
+	return r.changes(aclChangePrefixes[patternType], func(ctx context.Context, notifications [][]byte) (err error) {
+		patterns := r.patternsIn(notifications, patternType)
+		var lists []acl.List
+		if patterns == nil {
+			lists, err = r.listsOfType(ctx, patternType)
+		} else {
+			lists, err = r.listsOf(ctx, patterns)
+		}
+		if err == nil {
+			use(lists, patterns == nil)
+		}
+		return err
+	})
+}
+
+// patternsIn returns each pattern once. It returns nil if a notification is unreadable, because that may revoke a right.
+func (r *Registry) patternsIn(notifications [][]byte, patternType acl.PatternType) (patterns []acl.Pattern) {
+	for _, notification := range notifications {
+		pattern, readable := decodeACLChange(notification, patternType)
+		if !readable {
+			r.logger.Warn("reading all access control lists again, because a notification is unreadable", "notification", string(notification))
+			return nil
+		}
+		if !slices.Contains(patterns, pattern) {
+			patterns = append(patterns, pattern)
+		}
+	}
+	return patterns
 }
 
 // ChangeACL replaces a pattern's entries with the result of edit, and notifies all brokers. If
@@ -227,18 +269,35 @@ func (r *Registry) VoidPendingACLs(ctx context.Context) error {
 	return nil
 }
 
+// aclChangeDocument is the notification for a prefixed pattern. That for a literal one is KIND:name.
+type aclChangeDocument struct {
+	Version int    `json:"version"`
+	Kind    string `json:"resourceType"`
+	Name    string `json:"name"`
+	Type    string `json:"patternType"`
+}
+
 func aclNotification(pattern acl.Pattern) zkclient.Op {
-	kind := strings.ToUpper(aclKinds[pattern.Kind])
-	if pattern.Kind == access.TransactionalIDKind {
-		kind = "TRANSACTIONAL_ID"
+	kind := kmsg.ACLResourceType(pattern.Kind).String()
+	data := []byte(kind + ":" + pattern.Name)
+	if pattern.Type == acl.Prefixed {
+		data = mustMarshal(aclChangeDocument{1, kind, pattern.Name, "PREFIXED"})
 	}
-	if pattern.Type != acl.Prefixed {
-		return zkclient.CreateSequential(pathACLChanges+aclChangePrefix, []byte(kind+":"+pattern.Name))
+	return zkclient.CreateSequential(aclChangePrefixes[pattern.Type], data)
+}
+
+// decodeACLChange accepts a kind as TRANSACTIONAL_ID, and as TransactionalId, which older releases of Kafka write.
+func decodeACLChange(data []byte, patternType acl.PatternType) (_ acl.Pattern, readable bool) {
+	var document aclChangeDocument
+	if patternType == acl.Literal {
+		document.Kind, document.Name, readable = strings.Cut(string(data), ":")
+	} else {
+		readable = json.Unmarshal(data, &document) == nil && strings.EqualFold(document.Type, "PREFIXED")
 	}
-	return zkclient.CreateSequential(pathExtendedACLChanges+aclChangePrefix, mustMarshal(struct {
-		Version int    `json:"version"`
-		Kind    string `json:"resourceType"`
-		Name    string `json:"name"`
-		Type    string `json:"patternType"`
-	}{1, kind, pattern.Name, "PREFIXED"}))
+	for kind, name := range aclKinds { // any order: names are unique
+		if strings.EqualFold(name, strings.ReplaceAll(document.Kind, "_", "")) {
+			return acl.Pattern{Type: patternType, Kind: kind, Name: document.Name}, readable
+		}
+	}
+	return acl.Pattern{}, false
 }

@@ -65,9 +65,10 @@ func TestUnreadableACLs(t *testing.T) {
 
 	allowed := func(user string, operation access.Operation, topic string) bool {
 		t.Helper()
-		bindings, err := r.ACLs(t.Context())
+		lists, err := r.listsOfType(t.Context(), acl.Literal)
 		must.NoError(t, err)
-		return acl.NewTable(bindings, nil, true).Allows(acl.Client{Principal: "User:" + user, Host: "10.0.0.1"}, operation, access.Topic(topic))
+		table := &acl.Table{AllowUnlisted: true}
+		return table.With(lists...).Allows(acl.Client{Principal: "User:" + user, Host: "10.0.0.1"}, operation, access.Topic(topic))
 	}
 	check := func() {
 		t.Helper()

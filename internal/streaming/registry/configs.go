@@ -4,16 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strconv"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -22,13 +18,13 @@ func (r *Registry) TopicConfig(ctx context.Context, topic string) (map[string]st
 	return r.EntityConfig(ctx, configTypeTopics, topic)
 }
 
-// TopicConfigs reads the configurations of topics in one batch. The result is TopicConfig, without a wait for these.
+// TopicConfigs reads the configurations of topics together. The result is TopicConfig, without a wait for these.
 func (r *Registry) TopicConfigs(ctx context.Context, topics []string) func(topic string) (map[string]string, error) {
 	ops, at := make([]Op, len(topics)), make(map[string]int, len(topics))
 	for i, topic := range topics {
 		ops[i], at[topic] = Op{Kind: OpGet, Path: TopicConfigPath(topic)}, i
 	}
-	results := r.Execute(ctx, nil, ops)
+	results := r.readInParts(ctx, ops)
 	return func(topic string) (map[string]string, error) {
 		if i, read := at[topic]; read {
 			return configOf(ops[i].Path, &results[i])
@@ -173,117 +169,24 @@ func (r *Registry) configGuard(ctx context.Context) ([]zkclient.Op, error) {
 	return []zkclient.Op{zkclient.Check(PathController, version)}, err
 }
 
-// Changes follows the notifications below one znode, which name the entities that have changed.
-// Run does the work. OnEvent only wakes it.
-type Changes struct {
-	path     string
-	decode   func(notification []byte) (entityPath string, err error)
-	missed   atomic.Bool // notifications may have been deleted before this broker saw them
-	registry *Registry
-	handle   func(kind, entity string)
-	logger   *slog.Logger
-	wake     queue.Signal     // several events need one scan
-	last     int64            // sequence number of the last notification that was handled; not on disk
-	created  map[string]int64 // when the notifications that still exist were created, in ms
-}
-
 // ConfigChanges returns a follower of configuration changes. Run's goroutine calls handle, for
 // example with ("topics", "foo") or ("brokers", "<default>"). If any configuration may have changed,
 // both names are empty.
 func (r *Registry) ConfigChanges(handle func(kind, entity string)) *Changes {
-	return r.changes(PathConfigChanges, decodeConfigChange, handle)
-}
-
-func (r *Registry) changes(path string, decode func([]byte) (string, error), handle func(kind, entity string)) *Changes {
-	return &Changes{
-		path: path, decode: decode, registry: r, handle: handle, logger: r.logger, wake: queue.NewSignal(), last: -1, created: map[string]int64{},
-	}
-}
-
-// OnEvent handles a watch event, or a new session if the event has no path. It does not block. Under a new session
-// all entities are read again, because the notifications since the last one may have been deleted.
-func (c *Changes) OnEvent(event zkclient.Event) {
-	if event.Path == "" {
-		c.missed.Store(true)
-	}
-	if event.Path == "" || event.Path == c.path {
-		c.scanSoon()
-	}
-}
-
-func (c *Changes) scanSoon() {
-	c.wake.Wake()
-}
-
-// Run reads the notifications, which sets the watch, and again whenever it is woken. It returns
-// when ctx ends.
-func (c *Changes) Run(ctx context.Context) {
-	c.scanSoon()
-	for c.registry.Runner.Wait(ctx, time.Time{}, c.wake.Ready()) {
-		if err := c.scan(ctx); err != nil && ctx.Err() == nil {
-			c.logger.Warn("cannot read configuration changes", "error", err)
-			if c.registry.pause(ctx, time.Second) == nil {
-				c.scanSoon()
+	return r.changes(PathConfigChangePrefix, func(_ context.Context, notifications [][]byte) error {
+		if notifications == nil {
+			handle("", "")
+		}
+		for _, notification := range notifications {
+			entityPath, err := decodeConfigChange(notification)
+			if err != nil {
+				r.logger.Warn("ignoring an unreadable configuration change", "error", err)
+			} else if kind, entity, found := strings.Cut(entityPath, "/"); found {
+				handle(kind, entity)
 			}
 		}
-	}
-}
-
-// scan handles new notifications, and deletes those that all brokers have had time to read. It reads
-// each one once: a tool that changes many topics leaves as many notifications for some time.
-func (c *Changes) scan(ctx context.Context) error {
-	listing := c.registry.Execute(ctx, nil, []Op{{Kind: OpChildren, Path: c.path, Watch: true}})[0]
-	if listing.Err != nil {
-		return fmt.Errorf("list %s: %w", c.path, listing.Err)
-	}
-	if c.missed.Swap(false) {
-		c.handle("", "")
-	}
-	created := make(map[string]int64, len(listing.Children))
-	var reads, old []Op
-	for _, name := range listing.Children {
-		path := c.path + "/" + name
-		at, known := c.created[name]
-		switch {
-		case !known:
-			reads = append(reads, Op{Kind: OpGet, Path: path})
-		case c.registry.Runner.Now().UnixMilli()-at > configNotificationLimit:
-			old = append(old, Op{Kind: OpDelete, Path: path, Version: AnyVersion})
-		default:
-			created[name] = at
-		}
-	}
-	c.created = created
-	for i, result := range c.registry.Execute(ctx, nil, reads) {
-		switch {
-		case errors.Is(result.Err, ErrNoNode): // deleted since the listing
-		case result.Err != nil:
-			return fmt.Errorf("read %s: %w", reads[i].Path, result.Err)
-		default:
-			name := strings.TrimPrefix(reads[i].Path, c.path+"/")
-			created[name] = result.CtimeMs
-			c.process(name, result.Data)
-		}
-	}
-	c.registry.Execute(ctx, nil, old) // another broker may delete them, too
-	return nil
-}
-
-func (c *Changes) process(name string, data []byte) {
-	sequence, err := strconv.ParseInt(name[strings.LastIndexByte(name, '_')+1:], 10, 64)
-	if err != nil || sequence <= c.last {
-		return
-	}
-	c.last = sequence
-	entityPath, err := c.decode(data)
-	if err != nil {
-		c.logger.Warn("ignoring an unreadable configuration change", "node", name, "error", err)
-		return
-	}
-	kind, entity, found := strings.Cut(entityPath, "/")
-	if found {
-		c.handle(kind, entity)
-	}
+		return nil
+	})
 }
 
 // ReportLogDirFailure notifies the controller that a log directory of this broker has failed.

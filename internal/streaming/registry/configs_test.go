@@ -6,51 +6,27 @@ import (
 	"fmt"
 	"testing"
 
-	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 )
 
 // countingStore counts operations.
 type countingStore struct {
 	Store
-	count int
+	count    int
+	names    int // in listings
+	inFlight int // the largest batch
 }
 
 func (s *countingStore) Do(ctx context.Context, op zkclient.Op) zkclient.Result {
 	s.count++
-	return s.Store.Do(ctx, op)
+	result := s.Store.Do(ctx, op)
+	s.names += len(result.Children)
+	return result
 }
 
 func (s *countingStore) DoAll(ctx context.Context, ops []zkclient.Op) []zkclient.Result {
-	s.count += len(ops)
+	s.count, s.inFlight = s.count+len(ops), max(s.inFlight, len(ops))
 	return s.Store.DoAll(ctx, ops)
-}
-
-// A broker reads each notification of a change once, however many others still exist.
-func TestConfigChangesAreReadOnce(t *testing.T) {
-	client, _ := connect(t, ensemble(t))
-	store := &countingStore{Store: client}
-	r := New(store, nil)
-	must.NoError(t, r.EnsurePaths(t.Context()))
-	handled := 0
-	changes := r.ConfigChanges(func(string, string) { handled++ })
-	change := func() (operations int) {
-		t.Helper()
-		note := Op{Kind: OpCreate, Path: fmt.Sprintf("%s%010d", PathConfigChangePrefix, handled), Data: encodeConfigChange("topics/t")}
-		must.NoError(t, r.Execute(t.Context(), nil, []Op{note})[0].Err)
-		before := store.count
-		must.NoError(t, changes.scan(t.Context()))
-		return store.count - before
-	}
-	first := change()
-	for range 50 {
-		if later := change(); later > first {
-			t.Fatalf("%d operations for the first change, and %d for number %d", first, later, handled)
-		}
-	}
-	if handled != 51 {
-		t.Errorf("%d changes were handled", handled)
-	}
 }
 
 func replaceBy(config map[string]string) ConfigEdit {

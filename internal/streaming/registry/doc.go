@@ -11,8 +11,8 @@
 // package repeats the requests without a response until their context ends. So any write may happen
 // twice. Where this matters, the method reads the znode again and compares.
 //
-// ARCHITECTURE.md has the rule for reads and writes. views.go has its syncs and fences, and
-// change.go the transaction of a change.
+// ARCHITECTURE.md has the rule for reads and writes. views.go has its syncs and fences,
+// change.go the transaction of a change, and notifications.go how the brokers learn of it.
 //
 // Reference for paths, documents and conditions: Kafka 3.9
 // core/src/main/scala/kafka/zk/{ZkData,KafkaZkClient}.scala.

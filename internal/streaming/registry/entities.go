@@ -65,7 +65,7 @@ func (r *Registry) EntityConfigs(ctx context.Context, kind string) (map[string]m
 		for i, user := range entities {
 			ops[i] = Op{Kind: OpChildren, Path: ConfigPath(Users, user+"/"+Clients)}
 		}
-		for i, listing := range r.Execute(ctx, nil, ops) {
+		for i, listing := range r.readInParts(ctx, ops) {
 			if listing.Err != nil && !errors.Is(listing.Err, ErrNoNode) {
 				return nil, fmt.Errorf("list %s: %w", ops[i].Path, listing.Err)
 			}
@@ -79,7 +79,7 @@ func (r *Registry) EntityConfigs(ctx context.Context, kind string) (map[string]m
 		ops[i] = Op{Kind: OpGet, Path: ConfigPath(kind, entity)}
 	}
 	configs := make(map[string]map[string]string, len(entities))
-	for i, result := range r.Execute(ctx, nil, ops) {
+	for i, result := range r.readInParts(ctx, ops) {
 		config, err := configOf(ops[i].Path, &result)
 		switch {
 		case err == nil:

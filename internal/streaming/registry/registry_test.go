@@ -273,6 +273,7 @@ func testConfigs(t *testing.T, r *Registry) {
 	defer cancel()
 	heard := make(chan string, 100)
 	changes := r.ConfigChanges(func(kind, entity string) { heard <- kind + "/" + entity })
+	must.NoError(t, changes.Skip(ctx))
 	done := make(chan struct{})
 	go func() { defer close(done); changes.Run(ctx) }()
 	if err := r.AlterTopicConfig(ctx, "u", false, replaceBy(nil)); !errors.Is(err, ErrNoController) {

@@ -119,11 +119,12 @@ type Registry struct {
 
 // session is the state that a registry shares with its views.
 type session struct {
-	store      atomic.Pointer[storeBox] // replaced after the session has expired
-	syncing    *background.Turn         // is held during a sync, and guards syncsDone
-	syncsBegun atomic.Uint64
-	syncsDone  uint64           // the number of the last one that has succeeded
-	contending *background.Turn // is held by a change that has met a conflict
+	store       atomic.Pointer[storeBox] // replaced after the session has expired
+	syncing     *background.Turn         // is held during a sync, and guards syncsDone
+	syncsBegun  atomic.Uint64
+	syncsDone   uint64           // the number of the last one that has succeeded
+	contending  *background.Turn // is held by a change that has met a conflict
+	readingMany *background.Turn // see readInParts
 }
 
 type storeBox struct{ Store }
@@ -134,7 +135,7 @@ func New(store Store, logger *slog.Logger) *Registry {
 		logger = slog.New(slog.DiscardHandler)
 	}
 	r := &Registry{
-		session: &session{syncing: background.NewTurn(), contending: background.NewTurn()},
+		session: &session{syncing: background.NewTurn(), contending: background.NewTurn(), readingMany: background.NewTurn()},
 		logger:  logger, RequestBytesMax: jute.DefaultMaxBuffer, Runner: background.New(),
 	}
 	r.Attach(store)
@@ -294,6 +295,25 @@ func requestBytes(op *zkclient.Op) int {
 	return size
 }
 
+// partMax is how many reads of a large batch are in flight. A member serves a session in order, so an election waits for them.
+const partMax = 250
+
+// readInParts is Execute for reads whose number grows with the cluster. Large batches take turns.
+func (r *Registry) readInParts(ctx context.Context, ops []Op) []OpResult {
+	if len(ops) <= partMax {
+		return r.Execute(ctx, nil, ops)
+	}
+	results := make([]OpResult, 0, len(ops))
+	for part := range slices.Chunk(ops, partMax) {
+		if !r.readingMany.Take(ctx, r.Runner) {
+			return append(results, slices.Repeat([]OpResult{{Err: ctx.Err()}}, len(ops)-len(results))...)
+		}
+		results = append(results, r.Execute(ctx, nil, part)...)
+		r.readingMany.Pass()
+	}
+	return results
+}
+
 // child is a znode as contents returns it.
 type child struct {
 	name, path string
@@ -326,18 +346,6 @@ func (r *Registry) someContents(ctx context.Context, parent string, watch bool, 
 		}
 	}
 	return children, nil
-}
-
-// deleteOld deletes those change notifications that all brokers have had time to read. Several
-// brokers may try to delete the same one, which is harmless.
-func (r *Registry) deleteOld(ctx context.Context, changes []child) {
-	var old []Op
-	for _, change := range changes {
-		if r.Runner.Now().UnixMilli()-change.CtimeMs > configNotificationLimit {
-			old = append(old, Op{Kind: OpDelete, Path: change.path, Version: AnyVersion})
-		}
-	}
-	r.Execute(ctx, nil, old)
 }
 
 // createRecursive creates a znode. It also creates missing parents, with null data

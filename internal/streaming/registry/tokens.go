@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/access"
 )
@@ -17,8 +18,9 @@ import (
 // Delegation tokens (ZkData: DelegationTokenInfoZNode). Brokers keep them in memory, and
 // read a token again when a change names it.
 const (
-	pathTokens       = "/delegation_token/tokens"
-	pathTokenChanges = "/delegation_token/token_changes"
+	pathTokens        = "/delegation_token/tokens"
+	pathTokenChanges  = "/delegation_token/token_changes"
+	tokenChangePrefix = pathTokenChanges + "/token_change_"
 )
 
 type tokenDocument struct {
@@ -90,24 +92,25 @@ func (r *Registry) Token(ctx context.Context, id string) (access.Token, error) {
 	return decodeToken(path, result.Data)
 }
 
-// TokenIDs lists the ids of all delegation tokens.
-func (r *Registry) TokenIDs(ctx context.Context) ([]string, error) {
+// Tokens returns all delegation tokens. Malformed ones are logged, and left out.
+func (r *Registry) Tokens(ctx context.Context) ([]access.Token, error) {
 	listing := r.Execute(ctx, nil, []Op{{Kind: OpChildren, Path: pathTokens}})[0]
 	if listing.Err != nil {
 		return nil, fmt.Errorf("list %s: %w", pathTokens, listing.Err)
 	}
-	return listing.Children, nil
-}
-
-// Tokens returns all delegation tokens. Malformed ones are logged, and left out.
-func (r *Registry) Tokens(ctx context.Context) ([]access.Token, error) {
-	nodes, err := r.contents(ctx, pathTokens, false)
-	if err != nil {
-		return nil, err
+	ops := make([]Op, len(listing.Children))
+	for i, name := range listing.Children {
+		ops[i] = Op{Kind: OpGet, Path: pathTokens + "/" + name}
 	}
 	var tokens []access.Token
-	for _, node := range nodes {
-		if token, err := decodeToken(node.path, node.Data); err == nil {
+	for i, result := range r.readInParts(ctx, ops) {
+		if errors.Is(result.Err, ErrNoNode) {
+			continue
+		}
+		if result.Err != nil {
+			return nil, fmt.Errorf("read %s: %w", ops[i].Path, result.Err)
+		}
+		if token, err := decodeToken(ops[i].Path, result.Data); err == nil {
 			tokens = append(tokens, token)
 		} else {
 			r.logger.Warn("ignoring an unreadable delegation token", "error", err)
@@ -138,20 +141,22 @@ func (r *Registry) AlterToken(ctx context.Context, id string, edit func(*access.
 }
 
 func (r *Registry) changeToken(ctx context.Context, id string, edit func(*OpResult) (content, error)) error {
-	notification := zkclient.CreateSequential(pathTokenChanges+"/token_change_", []byte(id))
+	notification := zkclient.CreateSequential(tokenChangePrefix, []byte(id))
 	return r.apply(ctx, &change{path: tokenPath(id), generation: pathTokens, notification: notification, edit: edit})
 }
 
-// TokenChanges returns a follower of the changes of tokens. Run's goroutine calls handle with a token's id, which is
-// empty if any token may have changed.
-func (r *Registry) TokenChanges(handle func(id string)) *Changes {
-	decode := func(id []byte) (string, error) { return "/" + string(id), nil }
-	return r.changes(pathTokenChanges, decode, func(_, id string) { handle(id) })
-}
-
-// DeleteTokenChanges deletes the notifications that all brokers have had time to read.
-func (r *Registry) DeleteTokenChanges(ctx context.Context) error {
-	changes, err := r.contents(ctx, pathTokenChanges, false)
-	r.deleteOld(ctx, changes)
-	return err
+// TokenChanges returns a follower of the changes of tokens. It calls load with a token's id, or loadAll if any token may
+// have changed.
+func (r *Registry) TokenChanges(load func(ctx context.Context, id string) error, loadAll func(context.Context) error) *Changes {
+	return r.changes(tokenChangePrefix, func(ctx context.Context, ids [][]byte) error {
+		if ids == nil {
+			return loadAll(ctx)
+		}
+		for _, id := range ids {
+			if err := load(ctx, string(id)); err != nil && !errors.Is(err, jute.BadArguments) { // no token has that id
+				return err
+			}
+		}
+		return nil
+	})
 }

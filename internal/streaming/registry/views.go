@@ -49,9 +49,9 @@ func (r *Registry) Sync(ctx context.Context) error {
 	return nil
 }
 
-// syncBefore syncs if an operation is the first read of a view from Synced.
-func (r *Registry) syncBefore(ctx context.Context, op *zkclient.Op) error {
-	if r.synced == nil || r.synced.Load() || isWrite(op) || op.Code == jute.OpSync {
+// SyncOnce is the sync of a view from Synced, for a request that reads the ensemble in another way, too.
+func (r *Registry) SyncOnce(ctx context.Context) error {
+	if r.synced == nil || r.synced.Load() {
 		return nil
 	}
 	if err := r.Sync(ctx); err != nil {
@@ -59,6 +59,14 @@ func (r *Registry) syncBefore(ctx context.Context, op *zkclient.Op) error {
 	}
 	r.synced.Store(true)
 	return nil
+}
+
+// syncBefore syncs if an operation is the first read of a view from Synced.
+func (r *Registry) syncBefore(ctx context.Context, op *zkclient.Op) error {
+	if isWrite(op) || op.Code == jute.OpSync {
+		return nil
+	}
+	return r.SyncOnce(ctx)
 }
 
 func isWrite(op *zkclient.Op) bool {

@@ -75,9 +75,6 @@ func (s *Standby) addQuota(to rights, q source.Quota) {
 func (s *Standby) ourRights(ctx context.Context) (rights, error) {
 	ours := rights{}
 	bindings, err := s.Registry.ACLs(ctx)
-	if errors.Is(err, registry.ErrNoNode) { // no broker has had an authorizer
-		err = nil
-	}
 	for _, b := range bindings {
 		s.addACL(ours, b)
 	}

@@ -74,23 +74,21 @@ func (h *aclHandlers) handleDescribeACLs(request *wire.Request, store Store) {
 // describeWait is how long a description waits for the ensemble.
 const describeWait = 2 * time.Second
 
-// described returns the stored ACLs, which include the latest changes of other brokers. Without the ensemble it returns
-// those that this broker enforces, as Apache's always does.
+// described includes the latest changes of other brokers. Without the ensemble it returns the ACLs that this broker
+// enforces, as Apache's always does.
 func (h *aclHandlers) described(store Store, filter *acl.Filter) []acl.Binding {
 	ctx, cancel := h.runner.WithTimeout(context.Background(), describeWait)
 	defer cancel()
-	bindings, err := store.ACLs(ctx)
-	if err != nil {
-		bindings = h.acls.Bindings()
-	}
-	return slices.DeleteFunc(bindings, func(b acl.Binding) bool { return !filter.Matches(b) })
+	_ = h.catchUp(ctx, store)
+	return h.acls.Matching(filter)
 }
 
-func (h *aclHandlers) matching(store Store, filter *acl.Filter) ([]acl.Binding, error) {
-	ctx, cancel := h.storeContext()
-	defer cancel()
-	bindings, err := store.ACLs(ctx)
-	return slices.DeleteFunc(bindings, func(b acl.Binding) bool { return !filter.Matches(b) }), err
+// catchUp makes this broker use all ACLs that were acknowledged before the request, and the request's own.
+func (h *aclHandlers) catchUp(ctx context.Context, store Store) error {
+	if err := store.SyncOnce(ctx); err != nil {
+		return err
+	}
+	return h.acls.CatchUp(ctx)
 }
 
 func permissionOf(deny bool) kmsg.ACLPermissionType {
@@ -141,7 +139,7 @@ func (h *aclHandlers) handleCreateACLs(request *wire.Request, store Store) {
 		}
 		response.Results = append(response.Results, result)
 	}
-	if err := h.useChanged(); err != nil {
+	if err := h.useChanged(store); err != nil {
 		refuseCreateACLs(request, err)
 		return
 	}
@@ -184,10 +182,10 @@ func (h *aclHandlers) change(store Store, request *wire.Request, action string, 
 }
 
 // useChanged makes this broker use the new ACLs before the client gets the response.
-func (h *aclHandlers) useChanged() error {
+func (h *aclHandlers) useChanged(store Store) error {
 	ctx, cancel := h.storeContext()
 	defer cancel()
-	return h.acls.Load(ctx)
+	return h.catchUp(ctx, store)
 }
 
 func (h *aclHandlers) handleDeleteACLs(request *wire.Request, store Store) {
@@ -198,33 +196,37 @@ func (h *aclHandlers) handleDeleteACLs(request *wire.Request, store Store) {
 	body := request.Body.(*kmsg.DeleteACLsRequest)
 	ctx, cancel := h.storeContext()
 	defer cancel()
-	if err := store.VoidPendingACLs(ctx); err != nil {
+	err := store.VoidPendingACLs(ctx)
+	if err == nil {
+		err = h.catchUp(ctx, store)
+	}
+	if err != nil {
 		refuseDeleteACLs(request, err)
 		return
 	}
 	response := respond[*kmsg.DeleteACLsResponse](request)
+	deleted := map[acl.Binding]bool{} // by earlier filters
 	for i := range body.Filters {
-		response.Results = append(response.Results, h.remove(store, request, &body.Filters[i]))
+		response.Results = append(response.Results, h.remove(store, request, &body.Filters[i], deleted))
 	}
-	if err := h.useChanged(); err != nil {
+	if err := h.useChanged(store); err != nil {
 		refuseDeleteACLs(request, err)
 		return
 	}
 	request.Reply(response)
 }
 
-func (h *aclHandlers) remove(store Store, request *wire.Request, f *kmsg.DeleteACLsRequestFilter) kmsg.DeleteACLsResponseResult {
+func (h *aclHandlers) remove(store Store, request *wire.Request, f *kmsg.DeleteACLsRequestFilter, deleted map[acl.Binding]bool) kmsg.DeleteACLsResponseResult {
 	result := kmsg.NewDeleteACLsResponseResult()
 	filter, err := filterOf(f.ResourceType, f.ResourceName, f.ResourcePatternType, f.Principal, f.Host, f.Operation, f.PermissionType)
-	var bindings []acl.Binding
-	if err == nil {
-		bindings, err = h.matching(store, &filter)
-	}
 	if err != nil {
 		result.ErrorCode, result.ErrorMessage = h.code(err), refusal.Message(err)
 		return result
 	}
-	for _, b := range bindings {
+	for _, b := range h.acls.Matching(&filter) {
+		if deleted[b] {
+			continue
+		}
 		matching := kmsg.NewDeleteACLsResponseResultMatchingACL()
 		matching.ResourceType, matching.ResourceName, matching.ResourcePatternType = kmsg.ACLResourceType(b.Kind), b.Name, kmsg.ACLResourcePatternType(b.Type)
 		matching.Principal, matching.Host, matching.Operation, matching.PermissionType = b.Principal,
@@ -232,7 +234,7 @@ func (h *aclHandlers) remove(store Store, request *wire.Request, f *kmsg.DeleteA
 		err := h.change(store, request, "delete ACL", b, func(entries []acl.Entry) []acl.Entry {
 			return slices.DeleteFunc(entries, func(e acl.Entry) bool { return e == b.Entry })
 		})
-		if err != nil {
+		if deleted[b] = err == nil; err != nil {
 			matching.ErrorCode, matching.ErrorMessage = h.code(err), refusal.Message(err)
 		}
 		result.MatchingACLs = append(result.MatchingACLs, matching)

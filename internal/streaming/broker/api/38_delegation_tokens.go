@@ -1,7 +1,6 @@
 package api
 
 import (
-	"crypto/hmac"
 	"crypto/rand"
 	"slices"
 	"time"
@@ -121,16 +120,15 @@ func (h *tokenHandlers) setExpiry(store Store, request *wire.Request, password [
 	}
 	ctx, cancel := h.storeContext()
 	defer cancel()
-	ids, err := store.TokenIDs(ctx)
+	if err := store.SyncOnce(ctx); err != nil {
+		return -1, err
+	}
+	id, err := h.tokens.Find(ctx, password)
 	if err != nil {
 		return -1, err
 	}
-	at := slices.IndexFunc(ids, func(id string) bool { return hmac.Equal(h.tokens.Password(id), password) })
-	if at < 0 {
-		return -1, kerr.DelegationTokenNotFound
-	}
 	var changed *access.Token // nil unless the client may change it
-	err = store.AlterToken(ctx, ids[at], func(token *access.Token) (keep bool, err error) {
+	err = store.AlterToken(ctx, id, func(token *access.Token) (keep bool, err error) {
 		switch now := time.Now().UnixMilli(); {
 		case token.Owner != request.Principal && !slices.Contains(token.Renewers, request.Principal):
 			return false, kerr.DelegationTokenOwnerMismatch

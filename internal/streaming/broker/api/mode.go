@@ -51,6 +51,8 @@ type Mode struct {
 // Store has the cluster's topics, configurations, access control lists and delegation tokens, and the offsets of
 // consumers from before Kafka 0.9. A function that edits something runs again if another writer was faster.
 type Store interface {
+	SyncOnce(ctx context.Context) error // before ACLs.CatchUp and Tokens.Find; the other reads do it themselves
+
 	LiveBrokers(ctx context.Context) ([]cluster.Broker, error)
 	Cordoned(ctx context.Context) ([]cluster.BrokerID, error)
 
@@ -70,12 +72,10 @@ type Store interface {
 	EachClientConfig(ctx context.Context, visit func(entity quota.Names, config map[string]string)) error
 	Users(ctx context.Context) ([]string, error)
 
-	ACLs(ctx context.Context) ([]acl.Binding, error)
 	ChangeACL(ctx context.Context, pattern acl.Pattern, edit func([]acl.Entry) []acl.Entry) error
 	VoidPendingACLs(ctx context.Context) error
 
 	Tokens(ctx context.Context) ([]access.Token, error)
-	TokenIDs(ctx context.Context) ([]string, error)
 	CreateToken(ctx context.Context, token *access.Token) error
 	AlterToken(ctx context.Context, id string, edit func(*access.Token) (keep bool, err error)) error
 
@@ -90,12 +90,15 @@ type ReadConfig = func(topic string) (map[string]string, error)
 type ConfigEdit = func(current map[string]string) (map[string]string, error)
 
 // Tokens knows the passwords of delegation tokens.
-type Tokens interface{ Password(id string) []byte }
+type Tokens interface {
+	Password(id string) []byte
+	Find(ctx context.Context, password []byte) (id string, err error)
+}
 
 // ACLs are the access control lists that this broker uses.
 type ACLs interface {
-	Load(ctx context.Context) error
-	Bindings() []acl.Binding // the caller owns the slice
+	CatchUp(ctx context.Context) error
+	Matching(filter *acl.Filter) []acl.Binding
 }
 
 // Senders checks the epochs in the requests of brokers and controllers. IsBroker and HasBeenController may wait.

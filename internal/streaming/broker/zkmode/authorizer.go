@@ -4,42 +4,36 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/coordination/zkclient"
-	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/acl"
-	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/registry"
 )
 
 // Authorizer applies the access control lists (ACLs) in ZooKeeper, which all brokers share. It
-// keeps them in memory, and reads them again when a broker announces a change.
+// keeps them in memory, and reads a list again when a notification names it.
 type Authorizer struct {
 	*Broker
-	table atomic.Pointer[acl.Table]
-	wake  queue.Signal
-
-	// Reads are numbered, so that a slow one does not replace the table of one that began later.
-	reads     atomic.Uint64
-	mu        sync.Mutex
-	tableRead uint64
-	bindings  []acl.Binding // of the table
+	Changes  []*registry.Changes // of literal and of prefixed patterns; the caller runs them
+	table    atomic.Pointer[acl.Table]
+	updating sync.Mutex // is held from a load of table to its store
 }
 
 // NewAuthorizer reads the ACLs. The broker serves no request before that.
 func NewAuthorizer(ctx context.Context, b *Broker) (*Authorizer, error) {
-	a := &Authorizer{Broker: b, wake: queue.NewSignal()}
+	a := &Authorizer{Broker: b}
+	a.table.Store(&acl.Table{SuperUsers: b.Config.SuperUsers, AllowUnlisted: b.Config.AllowWithoutACL})
+	for _, patternType := range []acl.PatternType{acl.Literal, acl.Prefixed} {
+		a.Changes = append(a.Changes, b.Registry.ACLChanges(patternType, func(lists []acl.List, all bool) { a.use(patternType, lists, all) }))
+	}
 	if err := a.Registry.EnsureACLPaths(ctx); err != nil {
 		return nil, err
 	}
-	if err := a.Load(ctx); err != nil {
+	if err := a.CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	if len(a.Config.SuperUsers) == 0 && !a.Config.AllowWithoutACL && a.table.Load().Empty() {
@@ -48,52 +42,29 @@ func NewAuthorizer(ctx context.Context, b *Broker) (*Authorizer, error) {
 	return a, nil
 }
 
-// Load makes this broker use the lists that ZooKeeper has now.
-func (a *Authorizer) Load(ctx context.Context) error {
-	read := a.reads.Add(1)
-	bindings, err := a.Registry.ACLs(ctx)
-	if err != nil {
-		return fmt.Errorf("read the access control lists: %w", err)
+func (a *Authorizer) use(patternType acl.PatternType, lists []acl.List, all bool) {
+	a.updating.Lock()
+	defer a.updating.Unlock()
+	table := a.table.Load()
+	if all {
+		table = table.Without(patternType)
 	}
-	table := acl.NewTable(bindings, a.Config.SuperUsers, a.Config.AllowWithoutACL)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if read > a.tableRead {
-		a.tableRead = read
-		a.bindings = bindings
-		a.table.Store(table)
+	a.table.Store(table.With(lists...))
+}
+
+// CatchUp makes this broker use the lists that its member of the ensemble has now.
+func (a *Authorizer) CatchUp(ctx context.Context) error {
+	for _, changes := range a.Changes {
+		if err := changes.CatchUp(ctx); err != nil {
+			return fmt.Errorf("read the access control lists: %w", err)
+		}
 	}
 	return nil
 }
 
-// Bindings returns the ACLs that this broker enforces.
-func (a *Authorizer) Bindings() []acl.Binding {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.Clone(a.bindings)
-}
-
-// OnEvent handles a watch event, or a new session if the event has no path. It does not block.
-func (a *Authorizer) OnEvent(event zkclient.Event) {
-	if a == nil || event.Path != "" && !registry.IsACLChange(event) {
-		return
-	}
-	a.wake.Wake()
-}
-
-// Run follows the changes of the lists until ctx ends.
-func (a *Authorizer) Run(ctx context.Context) {
-	for a.Runner.Wait(ctx, time.Time{}, a.wake.Ready()) {
-		began := a.Runner.Now()
-		err := a.Load(ctx)
-		rest := background.Rest(9, a.Runner.Now().Sub(began)) // while many lists change, reading all of them must not hold up the writes
-		if err != nil && ctx.Err() == nil {
-			a.Logger.Warn("cannot read changed access control lists; the old ones hold", "error", err)
-			rest = max(rest, time.Second)
-			a.wake.Wake()
-		}
-		background.Sleep(ctx, a.Runner, rest)
-	}
+// Matching returns those of the ACLs in use that a filter selects.
+func (a *Authorizer) Matching(filter *acl.Filter) []acl.Binding {
+	return a.table.Load().Matching(filter)
 }
 
 func clientOf(origin *access.Origin) acl.Client {

@@ -24,6 +24,7 @@ const (
 type credentials[T comparable] struct {
 	readOne func(ctx context.Context, name string) (T, error)
 	readAll func(ctx context.Context) (map[string]T, error)
+	stored  func(name string, exists bool) // follows each change of known; may be nil
 	broker  *Broker
 	inUse   bool // false: no client logs in with this kind, so nothing is loaded
 
@@ -41,7 +42,7 @@ func (c *credentials[T]) LoadAll(ctx context.Context) error {
 		}
 		for name := range c.known.Range {
 			if _, exists := all[name.(string)]; !exists {
-				c.known.Delete(name)
+				c.store(name.(string), *new(T))
 			}
 		}
 		for name, credential := range all {
@@ -78,6 +79,9 @@ func (c *credentials[T]) store(name string, credential T) {
 		c.known.Delete(name)
 	} else {
 		c.known.Store(name, credential)
+	}
+	if c.stored != nil {
+		c.stored(name, c.Has(name))
 	}
 }
 

@@ -3,6 +3,7 @@ package zkmode
 import (
 	"context"
 	"crypto/hmac"
+	"crypto/sha256"
 	"crypto/sha512"
 	"errors"
 	"sync"
@@ -20,6 +21,8 @@ import (
 type Tokens struct {
 	*Broker
 	credentials[tokenGrant]
+	Changes *registry.Changes // the caller runs it
+	ids     sync.Map          // by the SHA-256 of the password, so that the time of a search tells nothing
 	// keys has the credentials of the tokens in use: a tokenKeys by id and mechanism. They never
 	// change, and take milliseconds to compute.
 	keys sync.Map
@@ -35,7 +38,7 @@ type tokenGrant struct {
 
 // NewTokens returns Tokens that are not loaded yet.
 func NewTokens(b *Broker) *Tokens {
-	return &Tokens{Broker: b, credentials: credentials[tokenGrant]{
+	t := &Tokens{Broker: b, credentials: credentials[tokenGrant]{
 		broker: b, inUse: b.Config.DelegationTokens.SecretKey != "",
 		readOne: func(ctx context.Context, id string) (tokenGrant, error) {
 			token, err := b.Registry.Token(ctx, id)
@@ -50,6 +53,27 @@ func NewTokens(b *Broker) *Tokens {
 			return all, err
 		},
 	}}
+	t.stored, t.Changes = t.index, b.Registry.TokenChanges(t.Load, t.LoadAll)
+	return t
+}
+
+func (t *Tokens) index(id string, exists bool) {
+	if key := sha256.Sum256(t.Password(id)); exists {
+		t.ids.Store(key, id)
+	} else {
+		t.ids.Delete(key)
+	}
+}
+
+// Find returns the id of the token with a password, or DELEGATION_TOKEN_NOT_FOUND. The call follows a sync.
+func (t *Tokens) Find(ctx context.Context, password []byte) (string, error) {
+	if err := t.Changes.CatchUp(ctx); err != nil {
+		return "", err
+	}
+	if id, found := t.ids.Load(sha256.Sum256(password)); found {
+		return id.(string), nil
+	}
+	return "", kerr.DelegationTokenNotFound
 }
 
 // Login returns the token with which a client logs in. Expired ones are returned, too: the client's
@@ -102,9 +126,6 @@ func (t *Tokens) deleteExpired(ctx context.Context, fenced *registry.Registry, n
 		if failure := fenced.AlterToken(ctx, tokens[i].ID, valid); !errors.Is(failure, kerr.DelegationTokenNotFound) { // it may have been renewed
 			err = errors.Join(err, failure)
 		}
-	}
-	if err == nil {
-		err = fenced.DeleteTokenChanges(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
 		t.Logger.Warn("cannot delete expired delegation tokens; trying again later", "error", err)

@@ -35,3 +35,19 @@ func (b *Broker) Sync() error {
 	defer cancel()
 	return b.Registry.Sync(ctx)
 }
+
+// notificationSweep is how often the controller's broker looks for old notifications.
+const notificationSweep = time.Minute
+
+// DeleteOldNotifications works while this broker is the controller, until ctx ends. If all brokers did that, each
+// notification would cost as many writes.
+func (b *Broker) DeleteOldNotifications(ctx context.Context, isController func() bool, fenced func() *registry.Registry) {
+	for background.Sleep(ctx, b.Runner, notificationSweep) {
+		if !isController() {
+			continue
+		}
+		if err := fenced().DeleteOldNotifications(ctx); err != nil && ctx.Err() == nil && isController() {
+			b.Logger.Warn("cannot delete old notifications of changes; trying again later", "error", err)
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/must"
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/registry"
+)
+
+// meteredMember counts a broker's requests about some znodes, and the names in their lists.
+type meteredMember struct {
+	registry.Store
+	below string
+	cost  atomic.Int64
+}
+
+// meter counts until the test ends.
+func (c *testCluster) meter(id int, below string) *meteredMember {
+	m := &meteredMember{Store: c.brokers[id].session.Client(), below: below}
+	c.brokers[id].registry.Attach(m)
+	return m
+}
+
+func (m *meteredMember) Do(ctx context.Context, op zkclient.Op) zkclient.Result {
+	return m.DoAll(ctx, []zkclient.Op{op})[0]
+}
+
+func (m *meteredMember) DoAll(ctx context.Context, ops []zkclient.Op) []zkclient.Result {
+	results := m.Store.DoAll(ctx, ops)
+	for i := range ops {
+		if strings.HasPrefix(ops[i].Path, m.below) {
+			m.cost.Add(int64(1 + len(results[i].Children)))
+		}
+	}
+	return results
+}
+
+// fill creates znodes without notifications. The format has a number.
+func (c *testCluster) fill(format string, count int, data string) {
+	c.t.Helper()
+	var ops []zkclient.Op
+	for i := range count {
+		ops = append(ops, zkclient.Create(fmt.Sprintf(format, i), []byte(data), zkclient.Persistent))
+	}
+	for part := range slices.Chunk(ops, 500) {
+		must.NoError(c.t, c.brokers[1].session.Client().Do(c.t.Context(), zkclient.Multi(part...)).Err)
+	}
+}
+
+// growthSizes are the numbers of other things, among which a request must cost the same.
+var growthSizes = []int{20, 600}
+
+func TestACLRequestsReadOnlyWhatTheyName(t *testing.T) {
+	t.Parallel()
+	for _, size := range growthSizes {
+		c := newTestCluster(t, 1, map[string]string{"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:ANONYMOUS"})
+		const document = `{"version":1,"acls":[{"principal":"User:app","permissionType":"Allow","operation":"Read","host":"*"}]}`
+		c.fill("/kafka-acl/Topic/topic-%d", size, document)
+		c.fill("/kafka-acl-extended/prefixed/Topic/team-%d", size, document)
+		c.shutdown(1)
+		c.start(1)
+		c.start(2)
+		alice := &access.Origin{Principal: access.Principal{Type: "User", Name: "alice"}}
+		for _, root := range []string{"/kafka-acl/Topic", "/kafka-acl-extended/prefixed/Topic"} {
+			pattern := kmsg.ACLResourcePatternTypeLiteral
+			if strings.Contains(root, "prefixed") {
+				pattern = kmsg.ACLResourcePatternTypePrefixed
+			}
+			asked, other := c.meter(1, root), c.meter(2, root)
+			expect := func(what string, allowed bool, atAsked, atOther int64) {
+				t.Helper()
+				if c.brokers[1].authorizer.Allows(alice, access.Read, access.Topic("new")) != allowed {
+					t.Errorf("%s: the broker has answered before it uses the change", what)
+				}
+				c.until("the other broker uses the change", func() bool {
+					return c.brokers[2].authorizer.Allows(alice, access.Read, access.Topic("new")) == allowed
+				})
+				if first, second := asked.cost.Swap(0), other.cost.Swap(0); first != atAsked || second != atOther {
+					t.Errorf("%s below %s, among %d: %d reads, and %d at the other broker", what, root, size, first, second)
+				}
+			}
+			askBroker[kmsg.Response](c, 1, &kmsg.CreateACLsRequest{Version: 1, Creations: []kmsg.CreateACLsRequestCreation{{
+				ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "new", ResourcePatternType: pattern,
+				Principal: "User:alice", Host: "*", Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeAllow,
+			}}})
+			expect("CreateAcls", true, 2, 1)
+			described := askBroker[*kmsg.DescribeACLsResponse](c, 1, &kmsg.DescribeACLsRequest{
+				Version: 1, ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+				Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+			})
+			expect("DescribeAcls", true, 0, 0)
+			filter := kmsg.DeleteACLsRequestFilter{
+				ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny, Principal: new("User:alice"),
+				Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+			}
+			deleted := askBroker[*kmsg.DeleteACLsResponse](c, 1, &kmsg.DeleteACLsRequest{Version: 1, Filters: []kmsg.DeleteACLsRequestFilter{filter, filter}})
+			expect("DeleteAcls", false, 2, 1)
+			if len(described.Resources) != 2*size+1 || len(deleted.Results[0].MatchingACLs) != 1 || len(deleted.Results[1].MatchingACLs) != 0 {
+				t.Errorf("%d resources described; deleted %+v", len(described.Resources), deleted.Results)
+			}
+		}
+	}
+}
