@@ -110,3 +110,17 @@ func TestACLRequestsReadOnlyWhatTheyName(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyBrokersWithAReplicaReadATopicsSettings(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, nil)
+	c.createTopic("first", 1, 1, nil)
+	c.start(2)
+	member := c.meter(2, registry.PathConfigTopics)
+	must.NoError(t, c.brokers[1].registry.UpdateEntityConfig(t.Context(), "topics", "first", func(config map[string]string) { config["retention.ms"] = "7" }))
+	must.NoError(t, c.brokers[2].registry.Sync(t.Context()))
+	must.NoError(t, c.brokers[2].changes[0].CatchUp(t.Context()))
+	if reads := member.cost.Load(); reads > 0 {
+		t.Errorf("%d reads", reads)
+	}
+}

@@ -54,6 +54,9 @@ func (c *topicConfigs) refresh(topic string) {
 
 // update reads a topic's configuration, and gives it to the partitions.
 func (c *topicConfigs) update(topic string, hosts []*hosted, retry background.Retry) {
+	if len(hosts) == 0 { // a LeaderAndIsr that is under way notices the announcement
+		return
+	}
 	read := c.reads.Add(1)
 	config, err := c.m.config.TopicConfig(topic)
 	if err != nil {
