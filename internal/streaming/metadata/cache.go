@@ -37,7 +37,7 @@ type Change struct {
 // New returns an empty cache.
 func New() *Cache {
 	c := &Cache{}
-	c.image.Store(&Image{controllerID: cluster.NoBroker, completeSince: incomplete, led: map[cluster.BrokerID]int{}, superseded: make(chan struct{})})
+	c.image.Store(&Image{controllerID: cluster.NoBroker, completeSince: incomplete, shares: map[cluster.BrokerID]Share{}, superseded: make(chan struct{})})
 	return c
 }
 
@@ -193,7 +193,6 @@ func (c *Cache) replaceBrokers(d *draft, request *kmsg.UpdateMetadataRequest, ch
 		old, found := (&Image{brokers: before}).Broker(brokers[i].ID)
 		if !found {
 			change.Joined = append(change.Joined, brokers[i].ID)
-			d.image.arrivals++
 		} else if old.Rack != brokers[i].Rack || !slices.Equal(old.Endpoints, brokers[i].Endpoints) {
 			change.BrokersChanged = true
 		}
@@ -202,6 +201,9 @@ func (c *Cache) replaceBrokers(d *draft, request *kmsg.UpdateMetadataRequest, ch
 		if !d.image.Alive(before[i].ID) {
 			change.Left = append(change.Left, before[i].ID)
 		}
+	}
+	if len(change.Joined)+len(change.Left) > 0 {
+		d.noteArrivals(change.Joined)
 	}
 	change.BrokersChanged = change.BrokersChanged || len(change.Joined) > 0 || len(change.Left) > 0
 }

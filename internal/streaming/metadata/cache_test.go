@@ -72,7 +72,9 @@ func TestCacheAgainstAMap(t *testing.T) {
 				} else {
 					twin[key] = leader
 				}
-				states = append(states, partitionState(partition, leader, int32(step)))
+				state := partitionState(partition, leader, int32(step))
+				state.OfflineReplicas = state.Replicas[1+random.IntN(2):]
+				states = append(states, state)
 			}
 			topics = append(topics, topicState(name, byte(number+1), states...))
 		}
@@ -103,6 +105,9 @@ func compare(t *testing.T, image *Image, twin map[partitionKey]int32) {
 			t.Fatalf("id of %s leads to %q", key.topic, name)
 		}
 	}
+	if got, want := maps.Collect(image.Hosts()), sharesIn(image); !maps.Equal(got, want) {
+		t.Fatalf("shares %v, want %v", got, want)
+	}
 	seen := 0
 	for topic := range image.Topics() {
 		if !topics[topic.Name] {
@@ -112,6 +117,36 @@ func compare(t *testing.T, image *Image, twin map[partitionKey]int32) {
 	}
 	if seen != len(topics) || image.TopicCount() != seen {
 		t.Fatalf("%d topics listed, %d counted, want %d", seen, image.TopicCount(), len(topics))
+	}
+}
+
+func sharesIn(image *Image) map[cluster.BrokerID]Share {
+	shares := map[cluster.BrokerID]Share{}
+	for topic := range image.Topics() {
+		for _, p := range topic.Partitions {
+			for i := 0; p != nil && i < len(p.Replicas); i++ {
+				id := p.Replicas[i]
+				share := shares[id]
+				if share.Replicas++; id == p.Leader {
+					share.Leads++
+				}
+				if slices.Contains(p.Offline, id) {
+					share.Offline++
+				}
+				shares[id] = share
+			}
+		}
+	}
+	return shares
+}
+
+func TestArrivals(t *testing.T) {
+	cache := New()
+	for _, live := range [][]int32{{1, 2, 3}, {1, 3}, {1, 2}, {1, 2}} {
+		cache.ApplyUpdateMetadata(update(1, live))
+	}
+	if i := cache.Image(); i.Arrivals() != 4 || i.Arrival(1) != 1 || i.Arrival(2) != 4 || i.Arrival(3) != 0 {
+		t.Errorf("%d arrivals: %v", i.Arrivals(), i.arrived)
 	}
 }
 

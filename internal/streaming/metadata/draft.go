@@ -19,7 +19,7 @@ type draft struct {
 
 func newDraft(from *Image) *draft {
 	image := *from
-	image.led, image.superseded = maps.Clone(from.led), make(chan struct{})
+	image.shares, image.superseded = maps.Clone(from.shares), make(chan struct{})
 	return &draft{image: &image, freshTopic: map[string]*Topic{}}
 }
 
@@ -93,8 +93,8 @@ func (d *draft) set(name string, partition int32, state *Partition) {
 		topic.Partitions = append(topic.Partitions, make([]*Partition, missing)...)
 	}
 	state.FormerLeader = cluster.NoBroker
-	if old := topic.Partitions[partition]; old != nil {
-		d.image.led[old.Leader]--
+	old := topic.Partitions[partition]
+	if old != nil {
 		state.FormerLeader = old.FormerLeader
 		if old.Leader != state.Leader && old.Leader != cluster.NoBroker {
 			state.FormerLeader = old.Leader
@@ -103,8 +103,49 @@ func (d *draft) set(name string, partition int32, state *Partition) {
 		d.image.partitionCount++
 		d.image.topicsVersion++
 	}
-	d.image.led[state.Leader]++
+	d.recount(old, state)
 	topic.Partitions[partition] = state
+}
+
+// recount changes the brokers' shares when one state replaces another. Either may be nil.
+func (d *draft) recount(old, next *Partition) {
+	sameReplicas := old != nil && next != nil && slices.Equal(old.Replicas, next.Replicas) && slices.Equal(old.Offline, next.Offline)
+	count := func(p *Partition, sign int) {
+		if p == nil {
+			return
+		}
+		d.addShare(p.Leader, Share{Leads: sign})
+		for i := 0; i < len(p.Replicas) && !sameReplicas; i++ {
+			share := Share{Replicas: sign}
+			if slices.Contains(p.Offline, p.Replicas[i]) {
+				share.Offline = sign
+			}
+			d.addShare(p.Replicas[i], share)
+		}
+	}
+	count(next, 1)
+	count(old, -1)
+}
+
+func (d *draft) addShare(id cluster.BrokerID, more Share) {
+	share := d.image.shares[id]
+	share = Share{share.Leads + more.Leads, share.Replicas + more.Replicas, share.Offline + more.Offline}
+	if d.image.shares[id] = share; share == (Share{}) {
+		delete(d.image.shares, id)
+	}
+}
+
+// noteArrivals follows a change of the live brokers.
+func (d *draft) noteArrivals(joined []cluster.BrokerID) {
+	arrived := make(map[cluster.BrokerID]int, len(d.image.brokers))
+	for i := range d.image.brokers {
+		arrived[d.image.brokers[i].ID] = d.image.arrived[d.image.brokers[i].ID]
+	}
+	for _, id := range joined {
+		d.image.arrivals++
+		arrived[id] = d.image.arrivals
+	}
+	d.image.arrived = arrived
 }
 
 // noteRemoved notes that a partition does not exist any more.
@@ -160,7 +201,7 @@ func (d *draft) unset(topic *Topic, partition int32) {
 	if topic.Partitions[partition] == nil {
 		return
 	}
-	d.image.led[topic.Partitions[partition].Leader]--
+	d.recount(topic.Partitions[partition], nil)
 	topic.Partitions[partition] = nil
 	d.image.partitionCount--
 }

@@ -36,7 +36,8 @@ type Image struct {
 	topicCount      int
 	partitionCount  int
 	topicsVersion   uint64
-	led             map[cluster.BrokerID]int // how many partitions each broker leads
+	shares          map[cluster.BrokerID]Share // none is zero
+	arrived         map[cluster.BrokerID]int   // of the live brokers: see Arrival
 	// completeSince is the epoch of the last controller that has announced everything, or
 	// incomplete. unsettled are the topics that existed then without a state for each partition.
 	completeSince cluster.ControllerEpoch
@@ -72,6 +73,9 @@ type Partition struct {
 	FormerLeader cluster.BrokerID
 }
 
+// Share counts the partitions that name a broker.
+type Share struct{ Leads, Replicas, Offline int }
+
 // ControllerID returns the id of the active controller, or NoBroker.
 func (i *Image) ControllerID() cluster.BrokerID { return i.controllerID }
 
@@ -83,6 +87,9 @@ func (i *Image) Brokers() []cluster.Broker { return i.brokers }
 
 // Arrivals counts how often a broker has become live. Another program may then have the same id.
 func (i *Image) Arrivals() int { return i.arrivals }
+
+// Arrival returns what Arrivals was when a live broker had last become live, or 0.
+func (i *Image) Arrival(id cluster.BrokerID) int { return i.arrived[id] }
 
 // Broker returns a live broker.
 func (i *Image) Broker(id cluster.BrokerID) (*cluster.Broker, bool) {
@@ -174,7 +181,18 @@ func (i *Image) TopicCount() int { return i.topicCount }
 func (i *Image) PartitionCount() int { return i.partitionCount }
 
 // LeadsAny reports whether a broker leads a partition.
-func (i *Image) LeadsAny(id cluster.BrokerID) bool { return i.led[id] > 0 }
+func (i *Image) LeadsAny(id cluster.BrokerID) bool { return i.shares[id].Leads > 0 }
+
+// Hosts yields the brokers that have replicas, whether they are alive or not, in no particular order.
+func (i *Image) Hosts() iter.Seq2[cluster.BrokerID, Share] {
+	return func(yield func(cluster.BrokerID, Share) bool) {
+		for id, share := range i.shares {
+			if share.Replicas > 0 && !yield(id, share) {
+				return
+			}
+		}
+	}
+}
 
 // TopicsVersion grows whenever a topic or a partition is created or deleted.
 func (i *Image) TopicsVersion() uint64 { return i.topicsVersion }
