@@ -123,17 +123,16 @@ func (b *Balancer) noteBrokers(image *metadata.Image, now time.Time) {
 		running = append(running, broker.ID)
 	}
 	changed, down := !slices.Equal(running, b.running), map[cluster.BrokerID]time.Time{}
-	for _, p := range partitionsOf(image) {
-		for _, id := range p.Replicas {
-			if !image.Alive(id) || slices.Contains(p.Offline, id) {
-				since, known := b.downSince[id]
-				// A broker that has long had a failed disk may still only restart.
-				if !known || !image.Alive(id) && slices.Contains(b.running, id) {
-					since, changed = now, true
-				}
-				down[id] = since
-			}
+	for id, share := range image.Hosts() { // any order: each is independent
+		if image.Alive(id) && share.Offline == 0 {
+			continue
 		}
+		since, known := b.downSince[id]
+		// A broker that has long had a failed disk may still only restart.
+		if !known || !image.Alive(id) && slices.Contains(b.running, id) {
+			since, changed = now, true
+		}
+		down[id] = since
 	}
 	if b.running, b.downSince = running, down; changed {
 		b.plan, b.begun, b.due, b.laggingSince = plan{}, nil, now.Add(min(calm, b.Interval)), time.Time{}

@@ -83,12 +83,15 @@ func (p *Placer) survey(ctx context.Context) {
 	disks := measure(ctx, p.Peers, slices.DeleteFunc(slices.Clone(image.Brokers()), func(b cluster.Broker) bool {
 		return slices.Contains(unresponsive, b.ID)
 	}))
-	var brokers []balance.Broker
-	for _, b := range image.Brokers() {
-		brokers = append(brokers, balance.Broker{ID: int32(b.ID), Rack: b.Rack, Directories: disks.dirs[int32(b.ID)]})
+	brokers, byID := make([]balance.Broker, len(image.Brokers())), map[cluster.BrokerID][]balance.Broker{}
+	for i, b := range image.Brokers() {
+		brokers[i], byID[b.ID] = balance.Broker{ID: int32(b.ID), Rack: b.Rack, Directories: disks.dirs[int32(b.ID)]}, brokers[i:i+1]
 	}
 	for tp, of := range partitionsOf(image) {
-		balance.AddOther(brokers, &balance.Partition{Replicas: numbers(of.Replicas), Bytes: disks.sizes[tp]})
+		partition := &balance.Partition{Replicas: numbers(of.Replicas), Bytes: disks.sizes[tp]}
+		for _, id := range of.Replicas {
+			balance.AddOther(byID[id], partition) // it searches all brokers that it gets
+		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
