@@ -40,7 +40,7 @@ type clockReading struct {
 // clockWitnesses are the times that a broker has been told.
 type clockWitnesses struct {
 	ensembleMs int64
-	othersMs   []int64 // of our running brokers, up to clockRenewal old
+	othersMs   []int64 // of some of our running brokers, up to clockRenewal old
 	shared     bool    // the cluster has other brokers
 	awaited    bool    // all of them are down, and may start soon
 }
@@ -194,11 +194,9 @@ func (c *Clock) maybeRenew(ctx context.Context, b *Broker, young bool) (err erro
 }
 
 func othersHaveReplicas(image *metadata.Image, self cluster.BrokerID) bool {
-	for topic := range image.Topics() {
-		for _, p := range topic.Partitions {
-			if p != nil && slices.ContainsFunc(p.Replicas, func(id cluster.BrokerID) bool { return id != self }) {
-				return true
-			}
+	for id := range image.Hosts() { // any order: one is enough
+		if id != self {
+			return true
 		}
 	}
 	return false
