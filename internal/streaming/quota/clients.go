@@ -26,7 +26,7 @@ type Clients[M meter] struct {
 	create  func() M
 
 	mu struct {
-		sync.Mutex
+		sync.RWMutex
 		limits map[Entity]int64
 		meters map[Entity]M // by what the clients of a meter have in common
 		memory int          // of meters
@@ -73,6 +73,22 @@ func (c *Clients[M]) Limited() bool { return c.limited.Load() }
 // Meter returns what measures a client, with the limit that applies to it. The result is false if
 // the client has no limit.
 func (c *Clients[M]) Meter(user, client string, now time.Time) (M, bool) {
+	c.mu.RLock() // all requests of all connections come here
+	common, limit, found := c.limitLocked(user, client)
+	m, known := c.mu.meters[common]
+	usual := known == found && now.Sub(c.mu.swept) < sweepInterval
+	if usual && found {
+		m.SetLimit(limit)
+	}
+	c.mu.RUnlock()
+	if usual {
+		return m, found
+	}
+	return c.sweepOrCreate(user, client, now)
+}
+
+// sweepOrCreate is Meter for a request that changes the set of meters.
+func (c *Clients[M]) sweepOrCreate(user, client string, now time.Time) (M, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now.Sub(c.mu.swept) >= sweepInterval {
