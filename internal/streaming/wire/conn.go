@@ -52,6 +52,7 @@ type conn struct {
 	essential bool           // between brokers: it does not wait for memory, which clients may use up
 	origin    *access.Origin // of the next request; owned by the reader
 	alone     bool           // see Request.Alone; owned by the reader
+	urgent    bool           // see Request.Urgent; owned by the reader
 	bare      bool           // see bare.go; owned by the reader
 	incoming  incoming       // the socket as the reader uses it
 	outgoing  transfer       // the writer's current transfer
@@ -303,8 +304,9 @@ func (c *conn) waitForRoom() bool {
 		}
 		ended, idle := c.mu.err != nil || c.mu.draining, c.mu.held == 0
 		c.mu.Unlock()
-		c.alone = false
-		if ended || idle || c.essential || !c.server.memory.short() {
+		urgent := c.urgent
+		c.alone, c.urgent = false, false
+		if ended || idle || urgent || c.essential || !c.server.memory.short() {
 			return !ended
 		}
 		c.server.closeSlowAndWait()

@@ -131,6 +131,29 @@ func TestClientsOnNarrowLinksAreAnsweredWhileMemoryIsShort(t *testing.T) {
 	})
 }
 
+func TestUrgentRequestsDoNotWaitForMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, listener := pipeServer(t, ServerOptions{}, func(s *Server) {
+			s.Handle(keyMetadata, 0, 12, func(r *Request) {
+				r.Urgent()
+				r.Reply(r.Body.ResponseKind())
+			})
+		})
+		server.memory.held.Store(server.memory.limit)
+		client, began := listener.dial(), time.Now()
+		defer client.Close()
+		for range 3 {
+			_, err := client.Write(encodedRequest(metadataRequest("x")))
+			must.NoError(t, err)
+			synctest.Wait()
+			readAnswer(t, client)
+		}
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("they have waited for %v", waited)
+		}
+	})
+}
+
 // Clients that stop within a frame, or do not read, fill the server's memory. Another client's
 // large request waits only until they are closed, and that of another broker not at all.
 func TestSlowClientsMakeRoom(t *testing.T) {

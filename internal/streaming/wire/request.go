@@ -64,6 +64,14 @@ func (r *Request) Alone() {
 	}
 }
 
+// Urgent lets the next request be read even if memory is short. It is for tiny requests that must never be late: a
+// connection that waits for memory also closes the slow ones. Only the goroutine that calls the handlers may call it.
+func (r *Request) Urgent() {
+	if r.conn != nil {
+		r.conn.urgent = true
+	}
+}
+
 // resume runs what the handler has passed to Hold.
 func (r *Request) resume() {
 	for r.rest != nil {

@@ -107,7 +107,10 @@ func (n *node) admit(api api) func(*wire.Request) {
 			request.CloseConnection()
 			return
 		}
-		request.Exempt = api.exempt || n.isPing(request)
+		if request.Exempt = api.exempt; n.isPing(request) {
+			request.Exempt = true
+			request.Urgent()
+		}
 		early := !api.open && !api.exempt && !fromBroker(request) && !n.metadata.Image().Complete()
 		if !early && !api.waits && (!coordinated || n.sizes.Known()) {
 			serve(request)
