@@ -33,7 +33,7 @@ func (h *controlHandlers) handleUpdateMetadata(request *wire.Request) {
 	h.logger.Debug("metadata updated", "partitions", change.Image.PartitionCount(), "brokers", len(change.Image.Brokers()),
 		"controller", int32(change.Image.ControllerID()), "topics", len(change.Topics))
 	if len(change.Joined) > 0 {
-		h.senders.Learn()
+		h.senders.Learn(change.Joined)
 		_ = h.mixed.Check() // so that the next client finds the kind of the new broker known
 	}
 	h.sizes.Refresh()

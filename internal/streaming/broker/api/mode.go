@@ -106,7 +106,7 @@ type Senders interface {
 	Knows(id cluster.BrokerID, epoch cluster.BrokerEpoch) bool
 	IsBroker(id cluster.BrokerID, epoch cluster.BrokerEpoch) error
 	HasBeenController(epoch cluster.ControllerEpoch) error
-	Learn()
+	Learn(joined []cluster.BrokerID)
 }
 
 // MixedCluster reports whether some brokers are Apache's, which lack the protocols of Kafka 4.

@@ -93,12 +93,12 @@ func (s *SenderCheck) IsBroker(id cluster.BrokerID, epoch cluster.BrokerEpoch) e
 
 // Learn begins to read the registrations of brokers that have joined, so that their first fetches need not
 // wait for the ensemble.
-func (s *SenderCheck) Learn() { s.Runner.Do(s.learn) }
+func (s *SenderCheck) Learn(joined []cluster.BrokerID) { s.Runner.Do(func() { s.learn(joined) }) }
 
-func (s *SenderCheck) learn() {
+func (s *SenderCheck) learn(joined []cluster.BrokerID) {
 	ctx, cancel := s.Runner.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
-	brokers, _ := s.Registry.Brokers(ctx, false) // if it fails, IsBroker reads them one by one
+	brokers, _ := s.Registry.SomeBrokers(ctx, joined) // if it fails, IsBroker reads them one by one
 	for n := range brokers {
 		s.note(&brokers[n])
 	}
