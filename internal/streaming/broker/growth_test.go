@@ -8,11 +8,14 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/broker/zkmode"
+	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/registry"
 )
 
@@ -122,5 +125,42 @@ func TestOnlyBrokersWithAReplicaReadATopicsSettings(t *testing.T) {
 	must.NoError(t, c.brokers[2].changes[0].CatchUp(t.Context()))
 	if reads := member.cost.Load(); reads > 0 {
 		t.Errorf("%d reads", reads)
+	}
+}
+
+func TestANewTopicIsComparedOnlyWithSimilarOnes(t *testing.T) {
+	t.Parallel()
+	for _, size := range growthSizes {
+		c := newTestCluster(t, 1, nil)
+		c.fill("/brokers/topics/other-%d", size, `{"version":1,"partitions":{"0":[9]}}`)
+		c.createTopic("a.b_c", 1, 1, nil)
+		member := &meteredMember{Store: c.brokers[1].session.Client(), below: registry.PathTopics}
+		store := zkmode.Store{Registry: registry.New(member, nil)}
+		for _, ignoresCase := range []bool{false, true} {
+			names, _, err := store.TopicNamesLike(t.Context(), []string{"a_b.c", "OTHER-1", "_", "in/valid"}, size, func() bool { return ignoresCase })
+			if cost := member.cost.Swap(0); !slices.Contains(names, "a.b_c") || ignoresCase && len(names) != 2 || !ignoresCase && cost > 25 || err != nil {
+				t.Errorf("among %d: %v, for %d requests and names: %v", size, names, cost, err)
+			}
+		}
+		for name, want := range map[string]*kerr.Error{
+			"a.b_c": kerr.TopicAlreadyExists, "a_b.c": kerr.InvalidTopicException, "a.b-c": nil, "a.b.c.d.e.f.g.h": nil,
+		} {
+			created := askBroker[*kmsg.CreateTopicsResponse](c, 1, &kmsg.CreateTopicsRequest{
+				Version: 1, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: 1, ReplicationFactor: 1}},
+			})
+			if code := created.Topics[0].ErrorCode; code != refusal.Code(want) {
+				t.Errorf("%s among %d: error %d", name, size, code)
+			}
+		}
+	}
+}
+
+func TestNewPartitionsReadNoKnownRegistration(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, nil)
+	member := &meteredMember{Store: c.brokers[1].session.Client(), below: registry.PathBrokerIDs + "/"}
+	live, err := zkmode.Store{Registry: registry.New(member, nil)}.LiveBrokers(t.Context(), c.brokers[1].metadata.Image().Brokers())
+	if len(live) != 1 || member.cost.Load() > 0 || err != nil {
+		t.Errorf("%v, after %d reads: %v", live, member.cost.Load(), err)
 	}
 }

@@ -22,6 +22,22 @@ func (r *Registry) Topics(ctx context.Context, watch bool) ([]string, error) {
 	return result.Children, nil
 }
 
+// TopicsAmong returns those of some valid names that topics have.
+func (r *Registry) TopicsAmong(ctx context.Context, names []string) (existing []string, err error) {
+	ops := make([]Op, len(names))
+	for i, name := range names {
+		ops[i] = Op{Kind: OpExists, Path: TopicPath(name)}
+	}
+	for i, result := range r.readInParts(ctx, ops) {
+		if result.Err == nil {
+			existing = append(existing, names[i])
+		} else if !errors.Is(result.Err, ErrNoNode) {
+			return nil, fmt.Errorf("read %s: %w", ops[i].Path, result.Err)
+		}
+	}
+	return existing, nil
+}
+
 // TopicAssignments reads topics in one batch. watch sets a data watch on each. It leaves out topics
 // that do not exist, and those that are unreadable, which it logs.
 func (r *Registry) TopicAssignments(ctx context.Context, topics []string, watch bool) (map[string]TopicAssignment, error) {

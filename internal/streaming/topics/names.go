@@ -49,6 +49,25 @@ func Colliding(name string, existing []string) []string {
 	return out
 }
 
+// Spellings returns a name, and all that collide with it. It returns nil if these are more than a limit.
+func Spellings(name string, limit int) []string {
+	all := []string{strings.ReplaceAll(name, ".", "_")}
+	for at := 0; at < len(name) && len(all) <= limit; at++ {
+		if all[0][at] == '_' {
+			for _, other := range all {
+				all = append(all, other[:at]+"."+other[at+1:])
+			}
+		}
+	}
+	if len(all) > limit {
+		return nil
+	}
+	return all
+}
+
+// Folded is the same for names that Colliding or CheckCase may take for the same.
+func Folded(name string) string { return strings.ToLower(strings.ReplaceAll(name, ".", "_")) }
+
 // CheckCase returns an error if an existing topic differs from a name only in case, and the disk would give both the
 // same folders. It asks about the disk only then.
 func CheckCase(name string, existing []string, diskIgnoresCase func() bool) error {

@@ -54,9 +54,9 @@ func (h *topicAdmin) handleCreateTopics(request *wire.Request, store Store) {
 var errNotController = refusal.New(kerr.NotController, "This is not the correct controller for this cluster.")
 
 func (h *topicAdmin) createTopics(ctx context.Context, store Store, request *wire.Request, body *kmsg.CreateTopicsRequest) []*topicCreation {
-	creations := make([]*topicCreation, len(body.Topics))
+	creations, names := make([]*topicCreation, len(body.Topics)), make([]string, len(body.Topics))
 	for i := range body.Topics {
-		creations[i] = &topicCreation{asked: &body.Topics[i]}
+		creations[i], names[i] = &topicCreation{asked: &body.Topics[i]}, body.Topics[i].Topic
 	}
 	h.placing <- struct{}{}
 	defer func() { <-h.placing }()
@@ -68,7 +68,7 @@ func (h *topicAdmin) createTopics(ctx context.Context, store Store, request *wir
 		refuseAll(creations, err)
 		return creations
 	}
-	all, marked, err := store.TopicNames(ctx)
+	all, marked, err := store.TopicNamesLike(ctx, names, h.metadata.Image().TopicCount(), h.config.DiskIgnoresCase)
 	if err != nil {
 		refuseAll(creations, err)
 		return creations

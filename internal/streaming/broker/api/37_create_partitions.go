@@ -143,7 +143,7 @@ func (h *topicAdmin) addedPartitions(
 	if err := checkPartitionCount(int64(asked.Count) - int64(old)); err != nil {
 		return nil, err
 	}
-	live, err := store.LiveBrokers(ctx)
+	live, err := store.LiveBrokers(ctx, h.metadata.Image().Brokers())
 	if err != nil {
 		return nil, err
 	}

@@ -53,10 +53,10 @@ type Mode struct {
 type Store interface {
 	SyncOnce(ctx context.Context) error // before ACLs.CatchUp and Tokens.Find; the other reads do it themselves
 
-	LiveBrokers(ctx context.Context) ([]cluster.Broker, error)
+	LiveBrokers(ctx context.Context, known []cluster.Broker) ([]cluster.Broker, error)
 	Cordoned(ctx context.Context) ([]cluster.BrokerID, error)
 
-	TopicNames(ctx context.Context) (all, marked []string, err error)
+	TopicNamesLike(ctx context.Context, names []string, count int, diskIgnoresCase func() bool) (all, marked []string, err error)
 	TopicAssignment(ctx context.Context, topic string) (cluster.TopicAssignment, error)
 	AlterTopicAssignment(ctx context.Context, topic string, edit func(*cluster.TopicAssignment) error) error
 	CheckTopicSize(topic *cluster.NewTopic) error

@@ -35,7 +35,7 @@ type topicAdmin struct {
 	placing      chan struct{} // held by requests that place partitions: placingMax
 }
 
-// takenNames are the names of topics that are not free.
+// takenNames are the names of topics that are not free, as far as they concern a request.
 type takenNames struct {
 	all      []string // sorted; the topics that have a znode, and the marked ones
 	marked   []string // for deletion

@@ -141,7 +141,7 @@ func (a *AutoCreator) createOne(ctx context.Context, store Store, topic string, 
 // write adds the topic to the registry. It succeeds if the topic exists.
 func (a *AutoCreator) write(ctx context.Context, store Store, topic string, created func(string)) error {
 	partitions, factor, config := shapeOf(topic, a.Config)
-	if existing, _, err := store.TopicNames(ctx); err != nil {
+	if existing, _, err := store.TopicNamesLike(ctx, []string{topic}, a.Metadata.Image().TopicCount(), a.Config.DiskIgnoresCase); err != nil {
 		return err
 	} else if len(topics.Colliding(topic, existing)) > 0 {
 		return kerr.InvalidTopicException

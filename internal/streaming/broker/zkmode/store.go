@@ -12,14 +12,15 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/registry"
+	"understudy/internal/streaming/topics"
 )
 
 // Store adapts the registry to api.Store.
 type Store struct{ *registry.Registry }
 
-// LiveBrokers returns the brokers that are registered.
-func (s Store) LiveBrokers(ctx context.Context) ([]cluster.Broker, error) {
-	return s.Brokers(ctx, false)
+// LiveBrokers returns the brokers that are registered. It reads only those that are not known.
+func (s Store) LiveBrokers(ctx context.Context, known []cluster.Broker) ([]cluster.Broker, error) {
+	return s.BrokersBesides(ctx, known, false)
 }
 
 // ConsumerOffset returns UNKNOWN_TOPIC_OR_PARTITION if the group has committed no offset.
@@ -36,10 +37,38 @@ func (s Store) TopicNames(ctx context.Context) (all, marked []string, err error)
 	if all, err = s.Topics(ctx, false); err != nil {
 		return nil, nil, err
 	}
+	return s.withMarked(ctx, all)
+}
+
+func (s Store) withMarked(ctx context.Context, existing []string) (all, marked []string, err error) {
 	marked, err = s.TopicsMarkedDeleted(ctx)
-	all = append(all, marked...)
-	slices.Sort(all)
-	return slices.Compact(all), marked, err
+	return slices.Compact(slices.Sorted(slices.Values(append(existing, marked...)))), marked, err
+}
+
+// namesPerRequest is how many names in a list cost the ensemble and the broker about as much as one request.
+const namesPerRequest = 25
+
+// TopicNamesLike is TopicNames, but may leave out the topics that cannot keep some new ones from getting their names. It asks
+// for each name that would collide, unless the list of all topics, which are about count, is cheaper.
+func (s Store) TopicNamesLike(ctx context.Context, names []string, count int, diskIgnoresCase func() bool) (all, marked []string, err error) {
+	var spellings []string
+	folded, listing := map[string]bool{}, false
+	for _, name := range names {
+		if folded[topics.Folded(name)] = true; !listing && topics.ValidateName(name) == nil {
+			more := topics.Spellings(name, count/namesPerRequest-len(spellings))
+			spellings, listing = append(spellings, more...), more == nil
+		}
+	}
+	if listing || diskIgnoresCase() {
+		all, err = s.Topics(ctx, false)
+		all = slices.DeleteFunc(all, func(name string) bool { return !folded[topics.Folded(name)] })
+	} else {
+		all, err = s.TopicsAmong(ctx, slices.DeleteFunc(spellings, func(name string) bool { return topics.ValidateName(name) != nil })) // "_" has "."
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return s.withMarked(ctx, all)
 }
 
 // TopicAssignment returns an assignment without partitions if there is no such topic.
