@@ -164,3 +164,40 @@ func TestNewPartitionsReadNoKnownRegistration(t *testing.T) {
 		t.Errorf("%v, after %d reads: %v", live, member.cost.Load(), err)
 	}
 }
+
+func TestQuotasAreDescribedByTheirNames(t *testing.T) {
+	t.Parallel()
+	type component = kmsg.DescribeClientQuotasRequestComponent
+	user, client := component{EntityType: "user", Match: new("u1")}, component{EntityType: "client-id", Match: new("c1")}
+	for _, size := range growthSizes {
+		c := newTestCluster(t, 1, nil)
+		const document = `{"version":1,"config":{"producer_byte_rate":"100"}}`
+		c.fill("/config/users/u%d", size, document)
+		c.fill("/config/clients/c%d", size, document)
+		c.fill("/config/users/u%d/clients", 2, "")
+		c.fill("/config/users/u1/clients/c%d", 2, document)
+		member := c.meter(1, "/config/users")
+		for i, test := range []struct {
+			filter  []component
+			strict  bool
+			entries int
+			bounded bool
+		}{
+			{[]component{user}, true, 1, true},
+			{[]component{user}, false, 3, true},
+			{[]component{user, client}, false, 1, true},
+			{[]component{user, {EntityType: "client-id", MatchType: kmsg.QuotasMatchTypeAny}}, true, 2, true},
+			{[]component{{EntityType: "user", MatchType: kmsg.QuotasMatchTypeDefault}}, false, 0, true},
+			{[]component{{EntityType: "user", Match: new("")}}, false, 0, true},
+			{[]component{{EntityType: "user", Match: new("..")}}, false, 0, true},
+			{[]component{client}, true, 1, true},
+			{[]component{client}, false, 2, false},
+			{[]component{client, {EntityType: "user", MatchType: kmsg.QuotasMatchTypeAny}}, true, 1, false},
+		} {
+			described := askBroker[*kmsg.DescribeClientQuotasResponse](c, 1, &kmsg.DescribeClientQuotasRequest{Components: test.filter, Strict: test.strict})
+			if cost := member.cost.Swap(0); described.ErrorCode != 0 || len(described.Entries) != test.entries || test.bounded && cost > 6 {
+				t.Errorf("filter %d among %d: %d entries and error %d, for %d requests and names", i, size, len(described.Entries), described.ErrorCode, cost)
+			}
+		}
+	}
+}

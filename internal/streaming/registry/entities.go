@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 
+	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 )
 
@@ -60,13 +61,19 @@ func (r *Registry) EntityConfigs(ctx context.Context, kind string) (map[string]m
 	if err != nil {
 		return nil, err
 	}
-	if kind == Users {
+	return r.SomeEntityConfigs(ctx, kind, entities, kind == Users)
+}
+
+// SomeEntityConfigs is EntityConfigs for some entities. One without a znode has an empty configuration, or none if a znode
+// cannot have its name. withClients is for users.
+func (r *Registry) SomeEntityConfigs(ctx context.Context, kind string, entities []string, withClients bool) (map[string]map[string]string, error) {
+	if withClients {
 		ops := make([]Op, len(entities))
 		for i, user := range entities {
 			ops[i] = Op{Kind: OpChildren, Path: ConfigPath(Users, user+"/"+Clients)}
 		}
 		for i, listing := range r.readInParts(ctx, ops) {
-			if listing.Err != nil && !errors.Is(listing.Err, ErrNoNode) {
+			if listing.Err != nil && !errors.Is(listing.Err, ErrNoNode) && !errors.Is(listing.Err, jute.BadArguments) {
 				return nil, fmt.Errorf("list %s: %w", ops[i].Path, listing.Err)
 			}
 			for _, client := range listing.Children {
@@ -84,6 +91,7 @@ func (r *Registry) EntityConfigs(ctx context.Context, kind string) (map[string]m
 		switch {
 		case err == nil:
 			configs[entities[i]] = config
+		case errors.Is(result.Err, jute.BadArguments):
 		case result.Err != nil:
 			return nil, err
 		default:

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"errors"
 	"strconv"
 
@@ -108,11 +109,28 @@ func (f *quotaFilter) matches(entity quota.Names) bool {
 	return !f.strict || len(entity) == len(f.wanted)
 }
 
+// each visits at least the entities that match. A client id can be below any user, so a filter that names no user needs
+// all entities, unless it is strict.
+func (f *quotaFilter) each(ctx context.Context, store Store, visit func(quota.Names, map[string]string)) error {
+	named := quota.Names{}
+	for kind, wanted := range f.wanted {
+		if !wanted.any {
+			named[kind] = wanted.name
+		}
+	}
+	_, ofUser := named[quota.UserType]
+	_, ofClient := named[quota.ClientType]
+	if len(named) == 0 || ofClient && !ofUser && !(f.strict && len(f.wanted) == 1) {
+		return store.EachClientConfig(ctx, visit)
+	}
+	return store.EachClientConfigOf(ctx, named, ofUser && !ofClient, visit)
+}
+
 func (h *quotaHandlers) describeQuotas(store Store, filter quotaFilter) ([]kmsg.DescribeClientQuotasResponseEntry, error) {
 	ctx, cancel := h.storeContext()
 	defer cancel()
 	entries := []kmsg.DescribeClientQuotasResponseEntry{} // null only with an error
-	err := store.EachClientConfig(ctx, func(entity quota.Names, settings map[string]string) {
+	err := filter.each(ctx, store, func(entity quota.Names, settings map[string]string) {
 		entry := kmsg.NewDescribeClientQuotasResponseEntry()
 		for key := range quotasOf(entity) {
 			if value, err := strconv.ParseFloat(settings[key], 64); err == nil {

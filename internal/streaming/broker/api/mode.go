@@ -70,6 +70,7 @@ type Store interface {
 	ClientConfig(ctx context.Context, entity quota.Names) (map[string]string, error)
 	AlterClientConfig(ctx context.Context, entity quota.Names, validateOnly bool, edit ConfigEdit) error
 	EachClientConfig(ctx context.Context, visit func(entity quota.Names, config map[string]string)) error
+	EachClientConfigOf(ctx context.Context, entity quota.Names, withClients bool, visit func(quota.Names, map[string]string)) error
 	Users(ctx context.Context) ([]string, error)
 
 	ChangeACL(ctx context.Context, pattern acl.Pattern, edit func([]acl.Entry) []acl.Entry) error

@@ -175,11 +175,23 @@ func (s Store) EachClientConfig(ctx context.Context, visit func(entity quota.Nam
 		if err != nil {
 			return err
 		}
-		for _, node := range slices.Sorted(maps.Keys(configs)) {
-			if entity := entityAt(kind, node); entity != nil {
-				visit(entity, configs[node])
-			}
-		}
+		visitEntities(kind, configs, visit)
 	}
 	return nil
+}
+
+// EachClientConfigOf is EachClientConfig for one entity. With withClients, that is a user, and includes the user's client ids.
+func (s Store) EachClientConfigOf(ctx context.Context, entity quota.Names, withClients bool, visit func(quota.Names, map[string]string)) error {
+	kind, node := nodeOf(entity)
+	configs, err := s.SomeEntityConfigs(ctx, kind, []string{node}, withClients)
+	visitEntities(kind, configs, visit)
+	return err
+}
+
+func visitEntities(kind string, configs map[string]map[string]string, visit func(quota.Names, map[string]string)) {
+	for _, node := range slices.Sorted(maps.Keys(configs)) {
+		if entity := entityAt(kind, node); entity != nil {
+			visit(entity, configs[node])
+		}
+	}
 }
