@@ -63,9 +63,9 @@ func (w *wheel) tickNow() int64 { return int64(w.since() / wheelTick) }
 
 // add makes owner.expire run after a delay, unless remove is called before.
 func (w *wheel) add(entry *wheelEntry, owner expirer, delay time.Duration) {
+	deadline := int64((w.since()+delay)/wheelTick) + 1 // the current tick has begun
 	w.mu.Lock()
-	// The current tick has begun, so one more. A tick that was handled would come too late.
-	deadline := max(int64((w.since()+delay)/wheelTick)+1, w.current+1)
+	deadline = max(deadline, w.current+1) // a tick that was handled would come too late
 	entry.owner, entry.deadline, entry.queued = owner, deadline, true
 	slot := &w.slots[deadline%wheelSlots]
 	entry.prev, entry.next = nil, *slot
