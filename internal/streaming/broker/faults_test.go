@@ -14,8 +14,27 @@ import (
 	"understudy/internal/checks/must"
 	"understudy/internal/process/faults"
 	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/quota"
 	"understudy/internal/streaming/wire"
+	"understudy/internal/streaming/witness"
 )
+
+func TestPingsAreSparedFaultsAndQuotas(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 0, nil)
+	c.faults = faults.NewList(c.logger)
+	b := c.start(1)
+	b.quotas.Handled.SetLimit(quota.Entity{DefaultUser: true}, 0)
+	c.faults.Add(faults.Rule{Action: faults.Drop, Count: 1, Request: faults.AnyRequest})
+	client := c.connect(c.seeds()[0], witness.ClientID)
+	for _, version := range []int16{0, 2} {
+		response, err := client.Do(t.Context(), &kmsg.ApiVersionsRequest{Version: version})
+		must.NoError(t, err)
+		if pause := response.(*kmsg.ApiVersionsResponse).ThrottleMillis; pause > 0 {
+			t.Errorf("the witness has to pause for %d ms", pause)
+		}
+	}
+}
 
 // A client reads the error in the response to any request, also for what the request names.
 func TestEveryRequestCanBeRefused(t *testing.T) {

@@ -43,7 +43,7 @@ func (h *Handlers) withFaults(api *api, handle func(*wire.Request)) func(*wire.R
 	}
 	return func(request *wire.Request) {
 		// Brokers use their id as client id.
-		if id, err := strconv.Atoi(request.ClientID); fromBroker(request) || err == nil && h.metadata.Image().Alive(cluster.BrokerID(id)) {
+		if id, err := strconv.Atoi(request.ClientID); fromBroker(request) || h.isPing(request) || err == nil && h.metadata.Image().Alive(cluster.BrokerID(id)) {
 			handle(request)
 			return
 		}
