@@ -141,6 +141,7 @@ func (m *membership) read(id cluster.BrokerID) {
 			return // readAll handles brokers that start or stop
 		}
 		known.Broker = found
+		m.census = nil
 		m.changeChannel(ChannelChange{Broker: found})
 		m.startup([]cluster.BrokerID{id}) // the requests in the old channel are lost
 	})

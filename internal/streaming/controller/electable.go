@@ -33,7 +33,7 @@ func (m *model) leaderOnline(p *partition) bool {
 //
 // What one broker has noticed holds for all partitions: the replicas that are behind cannot notice it.
 func (m *model) epochFloor() (next cluster.LeaderEpoch) {
-	for _, b := range m.brokers {
+	for _, b := range m.registrations().reporters {
 		next = max(next, b.EpochFloor)
 	}
 	return next
@@ -51,12 +51,7 @@ func (m *model) aboveFloor(epoch cluster.LeaderEpoch) cluster.LeaderEpoch {
 
 // mayHaveLogs reports whether brokers have reported folders that may belong to a new partition.
 func (m *model) mayHaveLogs(p *partition) bool {
-	for _, b := range m.brokers {
-		if b.HasOrphaned(p.topic.id) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(m.registrations().reporters, func(b *broker) bool { return b.HasOrphaned(p.topic.id) })
 }
 
 func (m *model) certainlyGone(p *partition, id cluster.BrokerID) bool {
@@ -101,12 +96,7 @@ func (m *model) logUnknown(p *partition, id cluster.BrokerID) bool {
 // mayBeRestored reports whether a partition's state is older than a broker's report of a restore. A process
 // that is in its ISR may have left the ISR after the backup. It cannot know that if it was frozen or cut off.
 func (m *model) mayBeRestored(p *partition) bool {
-	for _, b := range m.brokers {
-		if b.EpochFloor > 0 && m.restarted(p, b) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(m.registrations().reporters, func(b *broker) bool { return b.EpochFloor > 0 && m.restarted(p, b) })
 }
 
 // hasStray reports whether, after a restore, a broker that is no replica has records of a partition.

@@ -88,10 +88,10 @@ func (q *inquiries) replicaFacts(p *partition, id cluster.BrokerID) inquiry.Repl
 
 // strays returns the logs of a partition that brokers have reported which are no replicas.
 func (m *model) strays(p *partition) (strays []inquiry.Stray) {
-	for _, id := range m.brokerIDs() {
-		for _, log := range m.brokers[id].UnassignedLogs {
-			if log.Partition == p.tp.Partition && log.Topic == p.topic.id && !p.has(id) {
-				strays = append(strays, inquiry.Stray{Broker: id, LastEpoch: log.Epoch, End: log.End})
+	for _, b := range m.registrations().reporters {
+		for _, log := range b.UnassignedLogs {
+			if log.Partition == p.tp.Partition && log.Topic == p.topic.id && !p.has(b.ID) {
+				strays = append(strays, inquiry.Stray{Broker: b.ID, LastEpoch: log.Epoch, End: log.End})
 			}
 		}
 	}

@@ -80,6 +80,7 @@ func TestLeaderThatItsFollowersDoNotHearIsReplaced(t *testing.T) {
 		for id := range w.core.brokers {
 			w.core.ours[id], w.core.brokers[id].answered = true, true // so that no ISR is held
 		}
+		w.core.census = nil
 		w.core.brokers[1].Ours = !strings.Contains(test.name, "Apache's")
 		w.step(broken(test.links))
 		w.step(broken(test.links))

@@ -52,10 +52,8 @@ func (m *model) stillEligible(p *partition, next *cluster.PartitionState) cluste
 // continuesISR reports whether the next leader has been in sync all the time, and will respect a list. Apache's
 // controller would not tell it of one.
 func (m *model) continuesISR(p *partition, next *cluster.PartitionState) bool {
-	for _, ours := range m.ours {
-		if !ours {
-			return false
-		}
+	if m.registrations().mixed {
+		return false
 	}
 	leader := m.brokers[next.Leader]
 	respectsList := leader != nil && !leader.IgnoresEligible

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"maps"
 	"slices"
 	"sort"
 	"time"
@@ -89,8 +90,8 @@ type model struct {
 	self      cluster.BrokerID
 	brokers   map[cluster.BrokerID]*broker
 	topics    map[string]*topic
-	names     []string           // sorted; nil if it must be rebuilt
-	ids       []cluster.BrokerID // sorted; nil if it must be rebuilt
+	names     []string // sorted; nil if it must be rebuilt
+	census    *census  // nil if it must be rebuilt
 	byTopicID map[cluster.TopicID]*topic
 	// unreadable are topics that exist, but whose znode does not parse. They are not in topics.
 	unreadable map[string]bool
@@ -116,16 +117,30 @@ func newModel() *model {
 	}
 }
 
-func (m *model) brokerIDs() []cluster.BrokerID {
-	if m.ids == nil {
-		m.ids = make([]cluster.BrokerID, 0, len(m.brokers))
-		for id := range m.brokers {
-			m.ids = append(m.ids, id)
-		}
-		slices.Sort(m.ids)
-	}
-	return m.ids
+// census has the facts about all registrations, so that no decision about a partition has to visit every broker.
+type census struct {
+	ids       []cluster.BrokerID // sorted
+	reporters []*broker          // those that report a restore, or logs that the ensemble does not assign to them; sorted
+	mixed     bool               // model.ours has a broker of Apache
 }
+
+func (m *model) registrations() *census {
+	if m.census != nil {
+		return m.census
+	}
+	m.census = &census{ids: slices.Sorted(maps.Keys(m.brokers))}
+	for _, id := range m.census.ids {
+		if b := m.brokers[id]; b.EpochFloor > 0 || len(b.OrphanedTopics)+len(b.UnassignedLogs) > 0 {
+			m.census.reporters = append(m.census.reporters, b)
+		}
+	}
+	for _, ours := range m.ours {
+		m.census.mixed = m.census.mixed || !ours
+	}
+	return m.census
+}
+
+func (m *model) brokerIDs() []cluster.BrokerID { return m.registrations().ids }
 
 func (m *model) topicNames() []string {
 	if m.names == nil {
@@ -145,12 +160,12 @@ func (m *model) addBroker(info cluster.Broker, now time.Time) {
 	}
 	m.ours[info.ID] = info.Ours
 	delete(m.lingering, info.ID)
-	m.ids = nil
+	m.census = nil
 }
 
 func (m *model) removeBroker(id cluster.BrokerID) {
 	delete(m.brokers, id)
-	m.ids = nil
+	m.census = nil
 }
 
 func (m *model) addTopic(name string, document registry.TopicAssignment) *topic {
