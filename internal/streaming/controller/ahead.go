@@ -39,7 +39,7 @@ func (m *membership) reviewReprieves() {
 	if len(m.health.Verdict)+m.health.Links.Len() > 0 { // a leader can get ahead at any time
 		m.effects.WakeAfter = health.Recheck
 	}
-	m.eachPartition(func(p *partition) {
+	for _, p := range m.unusualPartitions(func(p *partition) bool { return p.isAhead() || p.reprieve != reprieve{} }) {
 		r := &p.reprieve
 		switch {
 		case !p.isAhead() || !m.hindered(p):
@@ -47,18 +47,18 @@ func (m *membership) reviewReprieves() {
 		case r.until.IsZero() || r.leader != p.state.Leader:
 			*r = reprieve{leader: p.state.Leader, until: m.now.Add(m.sessionTimeout)}
 		}
-	})
+	}
 }
 
 // endReprieves replaces the leaders whose time has run out.
 func (m *membership) endReprieves(then func()) {
 	m.reviewReprieves()
-	var over []*partition
-	m.eachPartition(func(p *partition) {
-		if r := &p.reprieve; !r.until.IsZero() && !r.over && !m.now.Before(r.until) {
-			r.over = true
-			over = append(over, p)
-		}
+	over := m.unusualPartitions(func(p *partition) bool {
+		r := &p.reprieve
+		return !r.until.IsZero() && !r.over && !m.now.Before(r.until)
 	})
+	for _, p := range over {
+		p.reprieve.over = true
+	}
 	m.elections.settle(over, "leader that is ahead stays cut off", then)
 }

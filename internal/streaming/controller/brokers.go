@@ -122,12 +122,21 @@ func (m *membership) startup(started []cluster.BrokerID) {
 	for _, p := range m.partitionsOn(started...) {
 		m.tellLeader(filter(p.assignment.Replicas, func(id cluster.BrokerID) bool { return slices.Contains(started, id) }), p, false)
 	}
-	m.elections.settleAll("broker started", func() {
+	m.elections.settleOn(m.affectedBy(started), "broker started", func() {
 		m.inquiries.ask()
-		m.reassignments.resume(started, func() {
+		m.reassignments.resume(func() {
 			m.deletions.resume(started)
 		})
 	})
+}
+
+// affectedBy returns the brokers whose partitions may need another state because some have started.
+func (m *membership) affectedBy(started []cluster.BrokerID) []cluster.BrokerID {
+	if slices.ContainsFunc(started, func(id cluster.BrokerID) bool { return m.brokers[id].EpochFloor > 0 }) {
+		return m.brokerIDs() // see epochFloor
+	}
+	cutOff := func(id cluster.BrokerID) bool { return m.health.Links.Cut(m.self, id) } // see reachesMost
+	return slices.Concat(started, filter(m.brokerIDs(), cutOff))
 }
 
 // read updates a broker's endpoints after a change.

@@ -50,6 +50,9 @@ func (w *stateWriter) change(parts []*partition, decide decision, each func(outc
 	}
 	now, rest := w.nextChunk(parts)
 	w.changeChunk(now, nil, decide, each, func() {
+		for _, p := range now {
+			w.note(p)
+		}
 		w.flush()
 		w.change(rest, decide, each, done)
 	})
@@ -202,6 +205,7 @@ func (w *stateWriter) reread(parts []*partition, each func(outcome), then func(f
 				if err == nil {
 					p.state = state
 					p.known = true
+					w.note(p)
 					fresh = append(fresh, p)
 					continue
 				}

@@ -113,6 +113,7 @@ func (e *elections) initialise(parts []*partition, done func()) {
 		first[t] = e.states.firstEpoch(t)
 	}
 	for _, p := range parts {
+		e.note(p) // it may stay new
 		replicas := filter(p.assignment.Replicas, e.online(p.tp))
 		if len(replicas) == 0 {
 			e.log(slog.LevelWarn, "no replica is alive to lead a new partition",
@@ -183,6 +184,7 @@ func (e *elections) initialiseChunk(parts []*partition, done func()) {
 
 func (e *elections) initialised(p *partition) {
 	p.known = true
+	e.note(p)
 	e.states.records.newcomers = true
 	e.logElection(p, "new partition")
 	e.tellLeader(p.assignment.Replicas, p, true)
@@ -193,13 +195,31 @@ func (e *elections) settle(parts []*partition, reason string, done func()) {
 	e.adjust(filterPartitions(parts, e.needsAdjusting), reason, func(map[cluster.BrokerID]int) { done() })
 }
 
-func (e *elections) settleAll(reason string, done func()) {
+func (e *elections) settleAll(reason string, done func()) { e.settleOn(e.brokerIDs(), reason, done) }
+
+// settleOn settles the partitions on some brokers, and those that an earlier event has left unfinished.
+func (e *elections) settleOn(ids []cluster.BrokerID, reason string, done func()) {
 	mayChange := func(p *partition) bool { // a single replica leads until its broker has stopped
 		leader := e.brokers[p.state.Leader]
 		leaderStops := p.known && leader != nil && leader.shuttingDown
 		return !leaderStops || len(p.assignment.Replicas) > 1
 	}
-	e.settle(filterPartitions(e.partitionsOn(e.brokerIDs()...), mayChange), reason, done)
+	parts := append(e.partitionsOn(ids...), e.unusualPartitions(e.isUnfinished)...)
+	slices.SortFunc(parts, comparePartitions)
+	e.settle(filterPartitions(slices.Compact(parts), mayChange), reason, done)
+}
+
+// isUnfinished reports whether adjust may get further with a partition now. One that only waits for its brokers does not count.
+func (e *elections) isUnfinished(p *partition) bool {
+	if p.topic.deletion != nil || !slices.ContainsFunc(p.assignment.Replicas, e.registered) {
+		return false
+	}
+	if !p.known {
+		return true
+	}
+	_, write := e.place(p, unclean)
+	_, held := e.withoutHold(p)
+	return write || held
 }
 
 func isExists(err error) bool { return errors.Is(err, registry.ErrNodeExists) }

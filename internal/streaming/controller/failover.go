@@ -46,7 +46,7 @@ func (c *Core) failover(deposed cluster.BrokerEpoch) {
 		t.electAndAnnounce,
 		t.renewEligible,
 		c.reassignments.read,
-		func(next func()) { c.reassignments.resume(nil, next) },
+		c.reassignments.takeOver,
 		c.requested.readPreferred,
 		func(func()) { c.deletions.advance() },
 	)
@@ -147,6 +147,7 @@ func (t *takeover) electAndAnnounce(next func()) {
 	missing := map[cluster.BrokerID]bool{}
 	t.eachPartition(func(p *partition) {
 		if p.topic.deletion == nil {
+			t.note(p)
 			parts = append(parts, p)
 			if p.known && p.state.Leader >= 0 && !t.leaderOnline(p) {
 				missing[p.state.Leader] = true

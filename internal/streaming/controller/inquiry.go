@@ -100,13 +100,10 @@ func (m *model) strays(p *partition) (strays []inquiry.Stray) {
 
 // onTick looks again at the partitions that wait.
 func (q *inquiries) onTick() {
-	var parts []*partition
-	q.eachPartition(func(p *partition) {
-		if p.inquiry != nil {
-			clear(p.inquiry.asked)
-			parts = append(parts, p)
-		}
-	})
+	parts := q.unusualPartitions(func(p *partition) bool { return p.inquiry != nil })
+	for _, p := range parts {
+		clear(p.inquiry.asked)
+	}
 	q.decide(parts, q.ask)
 }
 

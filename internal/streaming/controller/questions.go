@@ -37,21 +37,26 @@ func (q *openInquiry) knows(b *broker) bool {
 	return hasLog && (!b.Ours || given.beganFrom == b.Epoch)
 }
 
-// ask opens and closes inquiries, and sends the questions that are due. They leave after the news that was queued
-// before, so a broker that has just returned knows its partitions by then.
+// ask is askAbout for all partitions that have or need an inquiry.
 func (q *inquiries) ask() {
+	q.askAbout(q.unusualPartitions(func(p *partition) bool { return p.inquiry != nil || q.needsInquiry(p) }))
+}
+
+// askAbout opens and closes inquiries, and sends the questions that are due. They leave after the news that was queued
+// before, so a broker that has just returned knows its partitions by then.
+func (q *inquiries) askAbout(parts []*partition) {
 	questions := map[cluster.BrokerID][]*partition{}
 	open := false
-	q.eachPartition(func(p *partition) {
+	for _, p := range parts {
 		if !q.needsInquiry(p) {
 			p.inquiry = nil
-			return
+			continue
 		}
 		open = true
 		for _, id := range q.dueQuestions(p) {
 			questions[id] = append(questions[id], p)
 		}
-	})
+	}
 	if !open {
 		return
 	}
@@ -200,5 +205,5 @@ func (q *inquiries) takeAnswers(id cluster.BrokerID, epoch cluster.BrokerEpoch, 
 			}
 		}
 	}
-	q.decide(parts, q.ask)
+	q.decide(parts, func() { q.askAbout(parts) })
 }

@@ -125,7 +125,7 @@ func (r *reassignments) start(moves []move, done func()) {
 	for i := range moves {
 		m := &moves[i]
 		m.before = m.p.assignment
-		m.p.assignment = m.p.reassigned(m.target)
+		r.assign(m.p, m.p.reassigned(m.target))
 		topics[m.p.topic] = true
 	}
 	r.writeTopics(topics, func(failed map[*topic]error) {
@@ -181,7 +181,7 @@ func (r *reassignments) undoTooLarge(moves []move, failed map[*topic]error) []mo
 		if !errors.Is(err, registry.ErrTooLarge) {
 			return false
 		}
-		m.p.assignment = m.before
+		r.assign(m.p, m.before)
 		r.refuse(m, refusal.New(kerr.PolicyViolation, "The reassignment of topic '%s' is %s. Move fewer of its partitions at once.", m.p.tp.Topic, err))
 		return true
 	})
@@ -310,7 +310,7 @@ func (r *reassignments) end(parts []*partition, done func()) {
 			return
 		}
 		removing := o.p.assignment.Removing
-		o.p.assignment = registry.Assignment{Replicas: o.p.assignment.Target()}
+		r.assign(o.p, registry.Assignment{Replicas: o.p.assignment.Target()})
 		topics[o.p.topic] = true
 		r.tellLeader(o.p.assignment.Replicas, o.p, false)
 		for _, id := range removing {
@@ -354,29 +354,25 @@ func (r *reassignments) zkMoveWrites() []registry.Op {
 	return []registry.Op{{Kind: registry.OpSet, Path: registry.PathReassignPartitions, Data: r.zkWritten, Version: registry.AnyVersion}}
 }
 
-// resume continues reassignments after a failover (started is nil), or after brokers have started.
-// After a failover it also finishes cancellations. If the controller that cancelled a reassignment
-// could not write the partition's state, the ISR still has a broker that is not assigned.
-func (r *reassignments) resume(started []cluster.BrokerID, done func()) {
-	var waiting, ready []*partition
+// takeOver continues the reassignments of earlier controllers. It also finishes cancellations. If the controller that
+// cancelled a reassignment could not write the partition's state, the ISR still has a broker that is not assigned.
+func (r *reassignments) takeOver(done func()) {
+	var waiting []*partition
 	cancelled := map[*partition][]cluster.BrokerID{}
 	r.eachPartition(func(p *partition) {
-		if p.topic.deletion != nil || !p.known {
-			return
-		}
-		moving := p.assignment.Reassigning()
 		removed := p.unassigned(p.state.ISR)
-		unfinished := len(removed) > 0 || (moving && !inSync(p))
-		if started == nil && unfinished {
+		unfinished := len(removed) > 0 || (p.assignment.Reassigning() && !inSync(p))
+		if p.exists() && unfinished {
 			waiting = append(waiting, p)
 			cancelled[p] = removed
 		}
-		if r.mayEnd(p) {
-			ready = append(ready, p)
-		}
 	})
+	ready := r.unusualPartitions(r.mayEnd)
 	r.announceWithout(waiting, cancelled, func() { r.complete(ready, done) })
 }
+
+// resume ends the reassignments that have waited for brokers to start.
+func (r *reassignments) resume(done func()) { r.complete(r.unusualPartitions(r.mayEnd), done) }
 
 // announceWithout is announce, and then deletes the replicas that cancellations have left, once they are out
 // of the ISR. If the partition has had no leader, they only stop: they may have the only copies of its records.
@@ -426,21 +422,22 @@ func (r *reassignments) read(then func()) {
 		}
 		r.zkMoves = map[cluster.TopicPartition][]cluster.BrokerID{}
 		var moves []move
-		r.eachPartition(func(p *partition) {
-			target, asked := wanted[p.tp]
-			if !asked || p.topic.deletion != nil {
-				return
+		for _, tp := range slices.SortedFunc(maps.Keys(wanted), cluster.TopicPartition.Compare) {
+			p := r.partition(tp)
+			if p == nil || p.topic.deletion != nil {
+				continue
 			}
+			target := wanted[tp]
 			if err := checkTarget(p, target); err != nil {
 				r.log(slog.LevelWarn, "dropping an invalid reassignment", "topic", p.tp.Topic, "partition", p.tp.Partition, "error", err)
-				return
+				continue
 			}
 			if slices.Equal(target, p.assignment.Target()) && !p.assignment.Reassigning() {
-				return
+				continue
 			}
 			r.zkMoves[p.tp] = target
 			moves = append(moves, move{p: p, target: target})
-		})
+		}
 		r.executeIgnoring(r.zkMoveWrites(), func() {
 			drains := slices.ContainsFunc(moves, func(m move) bool { return m.dropsLeader() && r.mustDrain(m.p, withdrawn) })
 			if !drains && len(r.flushRequests(proofForStart(moves))) == 0 {
@@ -549,10 +546,8 @@ func (r *reassignments) onList(request *kmsg.ListPartitionReassignmentsRequest) 
 		}
 		wanted = func(p *partition) bool { return asked[p.tp] }
 	}
-	r.eachPartition(func(p *partition) {
-		if !p.assignment.Reassigning() || p.topic.deletion != nil || !wanted(p) {
-			return
-		}
+	listed := func(p *partition) bool { return p.assignment.Reassigning() && p.topic.deletion == nil && wanted(p) }
+	for _, p := range r.unusualPartitions(listed) {
 		last := len(response.Topics) - 1
 		if last < 0 || response.Topics[last].Topic != p.tp.Topic {
 			response.Topics = append(response.Topics, kmsg.ListPartitionReassignmentsResponseTopic{Topic: p.tp.Topic})
@@ -562,6 +557,6 @@ func (r *reassignments) onList(request *kmsg.ListPartitionReassignmentsRequest) 
 			Partition: p.tp.Partition, Replicas: cluster.Int32s(p.assignment.Replicas),
 			AddingReplicas: cluster.Int32s(p.assignment.Adding), RemovingReplicas: cluster.Int32s(p.assignment.Removing),
 		})
-	})
+	}
 	r.reply(response)
 }

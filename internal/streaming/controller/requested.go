@@ -3,6 +3,7 @@ package controller
 import (
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -175,8 +176,10 @@ func (r *requestedElections) readPreferred(then func()) {
 			r.log(slog.LevelWarn, "ignoring an unreadable preferred replica election", "error", err)
 		}
 		var parts []*partition
+		named := map[*partition]bool{}
 		for _, tp := range tps {
-			if p := r.partition(tp); r.check(p, false) == nil && !slices.Contains(parts, p) {
+			if p := r.partition(tp); r.check(p, false) == nil && !named[p] {
+				named[p] = true
 				parts = append(parts, p)
 			}
 		}
@@ -200,18 +203,18 @@ func (r *requestedElections) readPreferred(then func()) {
 // rebalance returns leadership to preferred replicas that lead too few of their partitions
 // (auto.leader.rebalance.enable).
 func (r *requestedElections) rebalance() {
-	total := map[cluster.BrokerID]int{}
 	misplaced := map[cluster.BrokerID][]*partition{}
-	r.eachPartition(func(p *partition) {
-		if p.topic.deletion != nil || !p.known || len(p.assignment.Replicas) == 0 {
-			return
+	for _, p := range r.misplacedPartitions() {
+		if id := p.assignment.Replicas[0]; r.registered(id) {
+			misplaced[id] = append(misplaced[id], p)
 		}
-		preferred := p.assignment.Replicas[0]
-		total[preferred]++
-		if p.state.Leader != preferred {
-			misplaced[preferred] = append(misplaced[preferred], p)
+	}
+	total := map[cluster.BrokerID]int{}
+	for _, p := range r.partitionsOn(slices.Collect(maps.Keys(misplaced))...) {
+		if p.known {
+			total[p.assignment.Replicas[0]]++
 		}
-	})
+	}
 	var parts []*partition
 	for _, id := range r.brokerIDs() {
 		if len(misplaced[id])*100 <= total[id]*r.imbalancePercent || r.now.Before(r.brokers[id].recoveredAt.Add(standsAsideMax)) {

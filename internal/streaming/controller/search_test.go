@@ -134,6 +134,7 @@ func (s *site) clone() *site {
 		q.answers, q.asked, q.returned = maps.Clone(q.answers), maps.Clone(q.asked), slices.Clone(q.returned)
 		p.inquiry = &q
 	}
+	w.core.note(p)
 	return &c
 }
 

@@ -52,10 +52,15 @@ func (t *topic) partition(number int32) *partition {
 	return nil
 }
 
-func (t *topic) add(p *partition) {
-	p.topic = t
-	t.partitions = append(t.partitions, p)
-	sort.Slice(t.partitions, func(i, j int) bool { return t.partitions[i].tp.Partition < t.partitions[j].tp.Partition })
+// newPartitions returns the partitions of a document that the topic lacks. They are sorted.
+func (t *topic) newPartitions(document registry.TopicAssignment) (fresh []*partition) {
+	for number, assignment := range document.Partitions {
+		if t.partition(number) == nil {
+			fresh = append(fresh, &partition{tp: cluster.TopicPartition{Topic: t.name, Partition: number}, topic: t, assignment: assignment})
+		}
+	}
+	slices.SortFunc(fresh, comparePartitions)
+	return fresh
 }
 
 func (t *topic) assignmentDocument() registry.TopicAssignment {
@@ -93,6 +98,7 @@ type model struct {
 	names     []string // sorted; nil if it must be rebuilt
 	census    *census  // nil if it must be rebuilt
 	byTopicID map[cluster.TopicID]*topic
+	index     index
 	// unreadable are topics that exist, but whose znode does not parse. They are not in topics.
 	unreadable map[string]bool
 	// ours has the brokers whose last registration that this controller has seen was understudy's.
@@ -111,6 +117,7 @@ func newModel() *model {
 		brokers:    map[cluster.BrokerID]*broker{},
 		topics:     map[string]*topic{},
 		byTopicID:  map[cluster.TopicID]*topic{},
+		index:      newIndex(),
 		unreadable: map[string]bool{},
 		ours:       map[cluster.BrokerID]bool{},
 		lingering:  map[cluster.BrokerID]time.Time{},
@@ -170,16 +177,19 @@ func (m *model) removeBroker(id cluster.BrokerID) {
 
 func (m *model) addTopic(name string, document registry.TopicAssignment) *topic {
 	t := &topic{name: name, id: document.ID, firstEpoch: document.FirstEpoch, historyFrom: document.HistoryFrom}
-	for number, assignment := range document.Partitions {
-		t.partitions = append(t.partitions, &partition{
-			tp: cluster.TopicPartition{Topic: name, Partition: number}, topic: t, assignment: assignment,
-		})
-	}
-	sort.Slice(t.partitions, func(i, j int) bool { return t.partitions[i].tp.Partition < t.partitions[j].tp.Partition })
+	m.addPartitions(t, t.newPartitions(document))
 	m.topics[name] = t
 	m.setTopicID(t, document.ID)
 	m.names = nil
 	return t
+}
+
+func (m *model) addPartitions(t *topic, fresh []*partition) {
+	for _, p := range fresh {
+		m.index.addReplicas(p)
+	}
+	t.partitions = append(t.partitions, fresh...)
+	slices.SortFunc(t.partitions, comparePartitions)
 }
 
 func (m *model) setTopicID(t *topic, id cluster.TopicID) {
@@ -193,6 +203,7 @@ func (m *model) removeTopic(name string) {
 	if t := m.topics[name]; t != nil {
 		delete(m.byTopicID, t.id)
 		delete(m.topics, name)
+		m.index.remove(t)
 		m.names = nil
 		for _, b := range m.brokers { // they may be able to serve the next topic of this name
 			for _, p := range t.partitions {
@@ -240,16 +251,4 @@ func (m *model) eachPartition(visit func(*partition)) {
 			visit(p)
 		}
 	}
-}
-
-// partitionsOn returns the partitions with a replica on one of the brokers, without those of topics
-// that are being deleted.
-func (m *model) partitionsOn(ids ...cluster.BrokerID) []*partition {
-	var out []*partition
-	m.eachPartition(func(p *partition) {
-		if p.topic.deletion == nil && slices.ContainsFunc(ids, p.has) {
-			out = append(out, p)
-		}
-	})
-	return out
 }

@@ -3,9 +3,7 @@ package controller
 import (
 	"errors"
 	"log/slog"
-	"maps"
 	"slices"
-	"strings"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
@@ -22,19 +20,7 @@ type topicNodes struct {
 // readAll lists the topics. It drops those that were deleted, and elects leaders for new ones.
 func (n *topicNodes) readAll(then func()) {
 	n.execute([]registry.Op{{Kind: registry.OpChildren, Path: registry.PathTopics, Watch: true}}, func(results []registry.OpResult) {
-		listed := results[0].Children
-		for _, name := range slices.Clone(n.topicNames()) {
-			if _, there := slices.BinarySearch(listed, name); !there {
-				n.removeTopic(name)
-			}
-		}
-		clear(n.unreadable) // those that still exist are read again
-		var names []string
-		for _, name := range listed {
-			if n.topics[name] == nil {
-				names = append(names, name)
-			}
-		}
+		names := n.compare(results[0].Children)
 		n.execute(topicReads(names), func(results []registry.OpResult) {
 			var fresh []*partition
 			for i, name := range names {
@@ -45,13 +31,32 @@ func (n *topicNodes) readAll(then func()) {
 			}
 			n.addIDs(names, func() {
 				n.elections.adjust(fresh, "topic created", func(map[cluster.BrokerID]int) {
-					n.inquiries.ask()
+					n.inquiries.askAbout(fresh)
 					n.flush()
 					n.elections.learnRules(names, then)
 				})
 			})
 		})
 	})
+}
+
+// compare drops the topics that a sorted listing lacks, and returns the names that are new.
+func (n *topicNodes) compare(listed []string) (names []string) {
+	clear(n.unreadable) // those that still exist are read again
+	for _, name := range listed {
+		if n.topics[name] == nil {
+			names = append(names, name)
+		}
+	}
+	if len(listed)-len(names) == len(n.topics) {
+		return names
+	}
+	for _, name := range slices.Clone(n.topicNames()) {
+		if _, there := slices.BinarySearch(listed, name); !there {
+			n.removeTopic(name)
+		}
+	}
+	return names
 }
 
 func topicReads(names []string) []registry.Op {
@@ -93,7 +98,7 @@ func (n *topicNodes) addIDs(names []string, then func()) {
 // writeTopics stores the model's assignments of topics, and passes on the errors. It keeps the partitions that were
 // added to a znode since the controller has read it: their watch event is still on its way.
 func (s shared) writeTopics(topics map[*topic]bool, then func(failed map[*topic]error)) {
-	sorted := slices.SortedFunc(maps.Keys(topics), func(a, b *topic) int { return strings.Compare(a.name, b.name) })
+	sorted := sortedTopics(topics)
 	reads := make([]registry.Op, len(sorted))
 	for i, t := range sorted {
 		reads[i] = registry.Op{Kind: registry.OpGet, Path: registry.TopicPath(t.name)}
@@ -137,12 +142,7 @@ func (n *topicNodes) read(name string) {
 			n.log(slog.LevelError, "ignoring an unreadable change of a topic", "topic", name, "error", err)
 			return
 		}
-		var fresh []*partition
-		for number, assignment := range document.Partitions {
-			if t.partition(number) == nil {
-				fresh = append(fresh, &partition{tp: cluster.TopicPartition{Topic: name, Partition: number}, assignment: assignment})
-			}
-		}
+		fresh := t.newPartitions(document)
 		correct := func(document registry.TopicAssignment) { // the watch then calls read again
 			n.executeIgnoring([]registry.Op{
 				{Kind: registry.OpSet, Path: registry.TopicPath(name), Data: registry.EncodeTopic(&document), Version: results[0].Version},
@@ -160,11 +160,8 @@ func (n *topicNodes) read(name string) {
 		case len(fresh) == 0:
 			return
 		}
-		slices.SortFunc(fresh, comparePartitions)
-		for _, p := range fresh {
-			t.add(p)
-		}
+		n.addPartitions(t, fresh)
 		n.log(slog.LevelInfo, "topic grown", "topic", name, "partitions", len(t.partitions))
-		n.elections.adjust(fresh, "partitions added", func(map[cluster.BrokerID]int) { n.inquiries.ask() })
+		n.elections.adjust(fresh, "partitions added", func(map[cluster.BrokerID]int) { n.inquiries.askAbout(fresh) })
 	})
 }
