@@ -57,7 +57,7 @@ func (d *draft) topic(name string) *Topic {
 	own := &Topic{Name: name}
 	topics := d.topics(name)
 	if old := topics[name]; old != nil {
-		own.ID, own.Partitions = old.ID, slices.Clone(old.Partitions)
+		own.ID, own.Partitions, own.inSync = old.ID, slices.Clone(old.Partitions), old.inSync
 	} else {
 		d.image.topicCount++
 	}
@@ -105,6 +105,7 @@ func (d *draft) set(name string, partition int32, state *Partition) {
 	}
 	d.recount(old, state)
 	topic.Partitions[partition] = state
+	topic.inSync.add(state.ISR)
 }
 
 // recount changes the brokers' shares when one state replaces another. Either may be nil.

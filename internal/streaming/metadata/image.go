@@ -62,6 +62,7 @@ type Topic struct {
 	Name       string
 	ID         cluster.TopicID // zero if it has none
 	Partitions []*Partition
+	inSync     brokerFilter // has every broker that is in one of its ISRs, and maybe others
 }
 
 // Partition is one partition's state.
