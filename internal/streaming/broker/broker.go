@@ -596,6 +596,7 @@ func (b *Broker) controllerConfig() controller.Config {
 	return controller.Config{
 		Self:     b.id,
 		TopicID:  b.knownTopicID,
+		Hint:     func() controller.Hint { return b.metadata.Image() },
 		Registry: b.registry,
 		Register: b.register,
 		Listener: b.config.InterBrokerListener,

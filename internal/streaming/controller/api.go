@@ -28,7 +28,7 @@ type Settings struct {
 	ReplicaWait time.Duration
 	// WaitForAll removes that limit while a missing replica may have records that the others have lost.
 	WaitForAll bool
-	// Chunk is how many conditional writes are in flight together; 0 means 1000. The brokers learn the
+	// Chunk is how many conditional writes, or reads of a takeover, are in flight together; 0 means 1000. The brokers learn the
 	// result after each chunk. So after the loss of a broker with ten thousand partitions, the first
 	// clients wait for one chunk and not for all writes.
 	Chunk          int
@@ -56,6 +56,8 @@ type Config struct {
 	// TopicID returns the id that the brokers know for a topic whose znode has none, or the zero id. nil:
 	// they know none.
 	TopicID func(topic string) cluster.TopicID
+	// Hint, if not nil, is called when this broker becomes the controller.
+	Hint func() Hint
 	// OnChange, if not nil, is called when this broker becomes the controller or resigns.
 	OnChange func(active bool, epoch cluster.ControllerEpoch)
 }

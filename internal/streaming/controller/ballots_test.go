@@ -41,7 +41,8 @@ func TestElectionsAreExplained(t *testing.T) {
 			"2 > 3 lost in-sync 2:gone 3:ready 1:ready", journal.Lost},
 		{"a dead controller", func(w *world) {
 			w.core = w.newCore(1)
-			w.step(elected{w.epochOf(2)})
+			w.step(elected{deposed: w.epochOf(2)})
+			w.finishTakeover()
 		}, "2 > 3 died in-sync 2:gone 3:ready 1:ready", journal.Died},
 		{"a restart without a controller", func(w *world) {
 			lose(w, 3)

@@ -128,10 +128,21 @@ func (c *Controller) beginTerm(ctx context.Context, fence registry.Fence, depose
 	}
 	c.recorder = newRecorder(ctx, c)
 	c.runner.Do(c.recorder.run)
-	began := c.runner.Now()
-	c.perform(c.core.Step(elected{deposed}, began), &item{})
-	c.record(began, true)
-	if c.core != nil {
+	event := elected{deposed: deposed}
+	if c.config.Hint != nil {
+		event.hint = c.config.Hint()
+	}
+	c.takeOver(event)
+}
+
+// takeOver takes one step of a takeover. The next one follows the events that have arrived in that time.
+func (c *Controller) takeOver(event Event) {
+	c.step(item{event: event})
+	switch {
+	case c.core == nil:
+	case c.core.TakingOver():
+		c.inbox.pushOnce(takeoverResumed{})
+	default:
 		c.retry.Succeeded()
 	}
 }

@@ -187,11 +187,7 @@ func (w *stateWriter) refuseLaterController(p *partition, each func(outcome)) {
 // reread reads states into the cache. It calls each, unless it is nil, for partitions whose state
 // cannot be read, and passes the others to then.
 func (w *stateWriter) reread(parts []*partition, each func(outcome), then func(fresh []*partition)) {
-	ops := make([]registry.Op, len(parts))
-	for i, p := range parts {
-		ops[i] = registry.Op{Kind: registry.OpGet, Path: registry.StatePath(p.tp)}
-	}
-	w.execute(ops, func(results []registry.OpResult) {
+	w.execute(stateReads(parts), func(results []registry.OpResult) {
 		var fresh []*partition
 		for i, p := range parts {
 			err := results[i].Err
@@ -216,6 +212,14 @@ func (w *stateWriter) reread(parts []*partition, each func(outcome), then func(f
 		}
 		then(fresh)
 	})
+}
+
+func stateReads(parts []*partition) []registry.Op {
+	ops := make([]registry.Op, len(parts))
+	for i, p := range parts {
+		ops[i] = registry.Op{Kind: registry.OpGet, Path: registry.StatePath(p.tp)}
+	}
+	return ops
 }
 
 // decodeState decodes a state znode. Its AsOf is that of the last write, if it is unknown when the

@@ -41,6 +41,8 @@ type Core struct {
 	membership    *membership
 	isrChanges    *isrChanges
 	producerIDs   *producerIDs
+
+	paused func() // the rest of the takeover; see early.go
 }
 
 // shared is what every part of the core works with.
@@ -101,6 +103,9 @@ func (c *Core) Step(event Event, now time.Time) Effects {
 	if c.awaited > 0 {
 		panic(fmt.Sprintf("controller: %T before the results of %d operations", event, c.awaited))
 	}
+	if c.Postpones(event) {
+		panic(fmt.Sprintf("controller: %T before the end of the takeover", event))
+	}
 	if c.failed != nil {
 		return Effects{Resign: c.failed}
 	}
@@ -152,7 +157,9 @@ func (c *Core) Leaders() []journal.Leadership {
 func (c *Core) handle(event Event) {
 	switch event := event.(type) {
 	case elected:
-		c.failover(event.deposed)
+		c.failover(event.deposed, event.hint)
+	case takeoverResumed:
+		c.resumeTakeover()
 	case brokersChanged:
 		c.membership.readAll()
 	case brokerModified:

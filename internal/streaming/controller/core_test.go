@@ -184,7 +184,8 @@ func TestDeposedControllerIsTreatedAsDead(t *testing.T) {
 	w, _ := threeOf(t, (*world).returned)
 	w.sends = nil
 	w.core = w.newCore(1)
-	w.step(elected{w.epochOf(2)})
+	w.step(elected{deposed: w.epochOf(2)})
+	w.finishTakeover()
 	wantState(t, w, 3, 1, 3, 1)
 	for _, send := range w.sends {
 		if request, ok := send.Request.(*kmsg.LeaderAndISRRequest); ok && request.TopicStates[0].PartitionStates[0].Leader != 3 {

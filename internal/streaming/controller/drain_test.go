@@ -54,12 +54,12 @@ func TestALeaderDrainsExactlyWhileItsElectionCanTakeEffect(t *testing.T) {
 		}
 		ensemble.back <- struct{}{}
 		time.Sleep(2 * drainMax)
-		if _, elects := c.inbox.pop(); elects || leader.drains() {
+		if _, elects := c.inbox.pop(c.postpones); elects || leader.drains() {
 			t.Errorf("without the ensemble: it elects: %v; the leader drains: %v", elects, leader.drains())
 		}
 		close(ensemble.back)
 		synctest.Wait()
-		election, elects := c.inbox.pop()
+		election, elects := c.inbox.pop(c.postpones)
 		for second := range 100 {
 			if !elects || !leader.drains() {
 				t.Fatalf("%d s after the ensemble's return: it elects: %v; the leader drains: %v", second, elects, leader.drains())

@@ -248,29 +248,41 @@ func (e *elections) learnRules(names []string, then func()) {
 	e.readRules(topics, func(map[*topic]inquiry.Topic) { then() })
 }
 
-// readRules also refreshes topic.minISR.
 func (e *elections) readRules(topics []*topic, then func(map[*topic]inquiry.Topic)) {
-	ops := make([]registry.Op, len(topics))
+	names := make([]string, len(topics))
 	for i, t := range topics {
-		ops[i] = registry.Op{Kind: registry.OpGet, Path: registry.TopicConfigPath(t.name)}
+		names[i] = t.name
 	}
-	e.execute(ops, func(results []registry.OpResult) {
+	e.execute(ruleReads(names), func(results []registry.OpResult) {
 		all := map[*topic]inquiry.Topic{}
 		for i, t := range topics {
-			rules := inquiry.Topic{Unclean: e.uncleanDefault, MinISR: e.minISR()}
-			config, _ := registry.DecodeConfig(ops[i].Path, results[i].Data) // the brokers report an unreadable one
-			if value, ok := config[uncleanKey]; ok {
-				rules.Unclean = strings.EqualFold(strings.TrimSpace(value), "true")
-			}
-			t.minISR, _ = strconv.Atoi(strings.TrimSpace(config[minISRKey]))
-			rules.MinISR = cmp.Or(t.minISR, rules.MinISR)
-			if results[i].Version > 0 {
-				rules.Changed = results[i].Mzxid
-			}
-			all[t] = rules
+			all[t] = e.decodeRules(t, &results[i])
 		}
 		then(all)
 	})
+}
+
+func ruleReads(names []string) []registry.Op {
+	ops := make([]registry.Op, len(names))
+	for i, name := range names {
+		ops[i] = registry.Op{Kind: registry.OpGet, Path: registry.TopicConfigPath(name)}
+	}
+	return ops
+}
+
+// decodeRules also refreshes topic.minISR.
+func (e *elections) decodeRules(t *topic, result *registry.OpResult) inquiry.Topic {
+	rules := inquiry.Topic{Unclean: e.uncleanDefault, MinISR: e.minISR()}
+	config, _ := registry.DecodeConfig(registry.TopicConfigPath(t.name), result.Data) // the brokers report an unreadable one
+	if value, ok := config[uncleanKey]; ok {
+		rules.Unclean = strings.EqualFold(strings.TrimSpace(value), "true")
+	}
+	t.minISR, _ = strconv.Atoi(strings.TrimSpace(config[minISRKey]))
+	rules.MinISR = cmp.Or(t.minISR, rules.MinISR)
+	if result.Version > 0 {
+		rules.Changed = result.Mzxid
+	}
+	return rules
 }
 
 func (e *elections) logElection(p *partition, reason string) {

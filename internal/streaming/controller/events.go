@@ -14,8 +14,12 @@ type Event interface{ event() }
 // The events. Those without a comment mean that the watch on a znode has fired.
 type (
 	// elected: this broker has won the election. The core is empty and reads everything. deposed is
-	// the broker epoch of the dead controller that it replaces, 0 if there was none.
-	elected         struct{ deposed cluster.BrokerEpoch }
+	// the broker epoch of the dead controller that it replaces, 0 if there was none. hint may be nil.
+	elected struct {
+		deposed cluster.BrokerEpoch
+		hint    Hint
+	}
+	takeoverResumed struct{} // see Core.TakingOver
 	brokersChanged  struct{}
 	brokerModified  struct{ id cluster.BrokerID }
 	topicsChanged   struct{}
@@ -85,6 +89,7 @@ type (
 )
 
 func (elected) event()              {}
+func (takeoverResumed) event()      {}
 func (brokersChanged) event()       {}
 func (brokerModified) event()       {}
 func (topicsChanged) event()        {}

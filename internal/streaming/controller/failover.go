@@ -28,21 +28,27 @@ type takeover struct {
 	deposed cluster.BrokerEpoch
 	began   time.Time
 
-	brokerNodes, topicNodeNames, deleted []string
-	notifications                        []registry.Op // deletes them
+	brokerNodes, deleted []string      // sorted
+	notifications        []registry.Op // deletes them
+
+	hint   Hint
+	served map[cluster.BrokerID]bool // electEarly has looked up their topics
 }
 
-// failover reads the cluster's state in three batches, and takes over (Kafka:
-// KafkaController.onControllerFailover). Then it continues what earlier controllers have begun.
-func (c *Core) failover(deposed cluster.BrokerEpoch) {
-	t := &takeover{Core: c, deposed: deposed, began: c.now}
+// failover reads the cluster's state, and takes over (Kafka: KafkaController.onControllerFailover). Then it continues
+// what earlier controllers have begun. The partitions of failed brokers do not wait for that: see early.go.
+func (c *Core) failover(deposed cluster.BrokerEpoch, hint Hint) {
+	t := &takeover{Core: c, deposed: deposed, began: c.now, hint: hint, served: map[cluster.BrokerID]bool{}}
+	c.partial = true
 	inOrder(
 		t.listZnodes,
-		t.readBrokersAndTopics,
-		t.readStates,
-		func(next func()) { c.topicNodes.addIDs(t.topicNodeNames, next) },
+		t.readBrokers,
+		t.electEarly,
+		t.pause,
+		t.readTheRest,
+		t.endReading,
+		func(next func()) { c.topicNodes.addIDs(c.topicNames(), next) },
 		func(next func()) { c.deletions.mark(t.deleted, next) },
-		func(next func()) { c.elections.learnRules(t.topicNodeNames, next) },
 		t.electAndAnnounce,
 		t.renewEligible,
 		c.reassignments.read,
@@ -52,11 +58,10 @@ func (c *Core) failover(deposed cluster.BrokerEpoch) {
 	)
 }
 
-// listZnodes lists brokers, topics and the requests that are stored in znodes, and sets the watches.
+// listZnodes lists the brokers and the requests that are stored in znodes, and sets the watches.
 func (t *takeover) listZnodes(next func()) {
 	t.execute([]registry.Op{
 		{Kind: registry.OpChildren, Path: registry.PathBrokerIDs, Watch: true},
-		{Kind: registry.OpChildren, Path: registry.PathTopics, Watch: true},
 		{Kind: registry.OpChildren, Path: registry.PathDeleteTopics, Watch: true},
 		{Kind: registry.OpChildren, Path: registry.PathLogDirEvents, Watch: true},
 		{Kind: registry.OpChildren, Path: registry.PathISRChanges, Watch: true},
@@ -64,19 +69,10 @@ func (t *takeover) listZnodes(next func()) {
 		{Kind: registry.OpExists, Path: registry.PathReassignPartitions, Watch: true},
 		{Kind: registry.OpGet, Path: registry.PathDeletedEpochs},
 	}, func(results []registry.OpResult) {
-		t.deletedEpochs = registry.DecodeDeletedEpochs(results[7].Data)
 		t.brokerNodes = results[0].Children
-		t.topicNodeNames = results[1].Children
-		t.deleted = results[2].Children
-		t.notifications = append(children(registry.PathLogDirEvents, results[3]), children(registry.PathISRChanges, results[4])...)
-		next()
-	})
-}
-
-func (t *takeover) readBrokersAndTopics(next func()) {
-	brokerOps, ids := brokerReads(t.brokerNodes)
-	t.execute(slices.Concat(brokerOps, topicReads(t.topicNodeNames)), func(results []registry.OpResult) {
-		t.adopt(ids, t.topicNodeNames, results, t.deposed)
+		t.deleted = results[1].Children
+		t.notifications = append(children(registry.PathLogDirEvents, results[2]), children(registry.PathISRChanges, results[3])...)
+		t.deletedEpochs = registry.DecodeDeletedEpochs(results[6].Data)
 		next()
 	})
 }
@@ -89,45 +85,80 @@ func children(parent string, listing registry.OpResult) []registry.Op {
 	return ops
 }
 
-// adopt adds brokers and topics to the model. It immediately sends all brokers the list of brokers
+// readBrokers adds the brokers to the model. It immediately sends all brokers the list of brokers
 // and the controller, because they ignore a LeaderAndIsr with a leader that they do not know.
-func (c *Core) adopt(ids []cluster.BrokerID, names []string, results []registry.OpResult, deposed cluster.BrokerEpoch) {
-	found := c.membership.decode(ids, results)
-	for _, id := range ids {
-		if broker, ok := found[id]; ok {
-			c.addBroker(broker, c.now)
-			c.changeChannel(ChannelChange{Broker: broker})
-			if broker.Epoch == deposed {
-				c.brokers[id].refusing = true
-				c.membership.logLost(c.brokers[id], "refused")
-			} else if found := c.brokers[id].unresponsive; found != nil {
-				c.membership.logLost(c.brokers[id], string(found.Cause()))
+func (t *takeover) readBrokers(next func()) {
+	ops, ids := brokerReads(t.brokerNodes)
+	t.execute(ops, func(results []registry.OpResult) {
+		found := t.membership.decode(ids, results)
+		for _, id := range ids {
+			if broker, ok := found[id]; ok {
+				t.adopt(broker)
 			}
 		}
-	}
-	c.tellAllBrokers()
-	c.flush()
-	for i, name := range names {
-		c.topicNodes.decode(name, &results[len(ids)+i])
+		t.tellAllBrokers()
+		t.flush()
+		next()
+	})
+}
+
+func (t *takeover) adopt(info cluster.Broker) {
+	t.addBroker(info, t.now)
+	t.changeChannel(ChannelChange{Broker: info})
+	b := t.brokers[info.ID]
+	if b.Epoch == t.deposed {
+		b.refusing = true
+		t.membership.logLost(b, "refused")
+	} else if b.unresponsive != nil {
+		t.membership.logLost(b, string(b.unresponsive.Cause()))
 	}
 }
 
-// readStates reads the partitions' states. It also deletes the notifications of changes, which have
-// become superfluous.
-func (t *takeover) readStates(next func()) {
-	var parts []*partition
-	ops := t.notifications
-	t.eachPartition(func(p *partition) {
-		parts = append(parts, p)
-		ops = append(ops, registry.Op{Kind: registry.OpGet, Path: registry.StatePath(p.tp)})
+// readTheRest lists the topics, and reads all that the model lacks.
+func (t *takeover) readTheRest(next func()) {
+	t.execute([]registry.Op{{Kind: registry.OpChildren, Path: registry.PathTopics, Watch: true}}, func(results []registry.OpResult) {
+		inChunks(t, t.topicNodes.compare(results[0].Children), t.readTopics, func() {
+			var parts []*partition
+			t.eachPartition(func(p *partition) { parts = append(parts, p) })
+			inChunks(t, parts, t.readStates, next)
+		})
 	})
-	t.execute(ops, func(results []registry.OpResult) {
+}
+
+// inChunks reads a list, with a pause after each chunk.
+func inChunks[T any](t *takeover, list []T, read func([]T, func()), done func()) {
+	if len(list) == 0 {
+		done()
+		return
+	}
+	size := min(t.states.chunk, len(list))
+	read(list[:size], func() {
+		t.pause(func() { inChunks(t, list[size:], read, done) })
+	})
+}
+
+// readTopics adds the named topics that the model lacks. It also reads their settings, so that no election has to.
+func (t *takeover) readTopics(names []string, next func()) {
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return t.topics[name] != nil })
+	t.execute(slices.Concat(topicReads(names), ruleReads(names)), func(results []registry.OpResult) {
+		for i, name := range names {
+			if found := t.topicNodes.decode(name, &results[i]); found != nil {
+				t.elections.decodeRules(found, &results[len(names)+i])
+			}
+		}
+		next()
+	})
+}
+
+// readStates reads the states that the model lacks.
+func (t *takeover) readStates(parts []*partition, next func()) {
+	parts = filterPartitions(parts, func(p *partition) bool { return !p.known })
+	t.execute(stateReads(parts), func(results []registry.OpResult) {
 		for i, p := range parts {
-			result := &results[len(t.notifications)+i]
-			if result.Err != nil {
+			if results[i].Err != nil {
 				continue
 			}
-			state, err := t.states.decodeState(p.tp, result)
+			state, err := t.states.decodeState(p.tp, &results[i])
 			if err != nil {
 				t.log(slog.LevelError, "ignoring an unreadable partition state", "topic", p.tp.Topic, "partition", p.tp.Partition, "error", err)
 				continue
@@ -139,23 +170,44 @@ func (t *takeover) readStates(next func()) {
 	})
 }
 
+// endReading deletes the notifications of changes. They are older than all states that were read.
+func (t *takeover) endReading(next func()) {
+	t.partial = false
+	t.log(slog.LevelInfo, "controller state read", "brokers", len(t.brokers), "topics", len(t.topics), "took", t.now.Sub(t.began))
+	t.executeIgnoring(t.notifications, next)
+}
+
 // electAndAnnounce elects the missing leaders, and tells each broker about all its partitions.
 func (t *takeover) electAndAnnounce(next func()) {
-	t.log(slog.LevelInfo, "controller state read", "brokers", len(t.brokers), "topics", len(t.topics), "took", t.now.Sub(t.began))
 	var parts []*partition
-	since := t.now
-	missing := map[cluster.BrokerID]bool{}
 	t.eachPartition(func(p *partition) {
 		if p.topic.deletion == nil {
-			t.note(p)
 			parts = append(parts, p)
-			if p.known && p.state.Leader >= 0 && !t.leaderOnline(p) {
-				missing[p.state.Leader] = true
-			}
 		}
 	})
+	t.elect(parts, func() {
+		for _, id := range t.brokerIDs() {
+			t.tellMetadata(id, true)
+		}
+		t.inquiries.ask()
+		t.flush()
+		next()
+	})
+}
+
+// elect adjusts those of the partitions that need it, and queues the roles of the others.
+func (t *takeover) elect(parts []*partition, next func()) {
+	since := t.now
+	missing := map[cluster.BrokerID]bool{}
+	for _, p := range parts {
+		t.note(p)
+		hasLeader := p.known && p.state.Leader >= 0
+		if hasLeader && !p.announced && !t.leaderOnline(p) {
+			missing[p.state.Leader] = true
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(missing)) {
-		if !t.registered(id) { // its registration ended before this controller was elected
+		if _, seen := t.ours[id]; !seen { // its registration ended before this controller was elected
 			t.log(slog.LevelInfo, "broker lost", "broker", id, "brokerEpoch", cluster.UnknownBrokerEpoch, "evidence", "session",
 				"at", t.now.UTC().Format(time.RFC3339Nano))
 		}
@@ -170,14 +222,10 @@ func (t *takeover) electAndAnnounce(next func()) {
 		t.flush()
 		for _, p := range parts {
 			if !p.announced {
+				p.announced = true
 				t.tellLeader(p.assignment.Replicas, p, false)
 			}
 		}
-		for _, id := range t.brokerIDs() {
-			t.tellMetadata(id, true)
-		}
-		t.inquiries.ask()
-		t.flush()
 		next()
 	})
 }

@@ -40,10 +40,11 @@ type inbox struct {
 	queue.Signal
 	mu struct {
 		sync.Mutex
-		items    queue.FIFO[item]
-		requests int
-		pending  map[Event]bool // those of pushOnce that are in items
-		closed   bool
+		items     queue.FIFO[item]
+		postponed queue.FIFO[item] // older than all items
+		requests  int
+		pending   map[Event]bool // those of pushOnce that are queued
+		closed    bool
 	}
 }
 
@@ -81,14 +82,21 @@ func (q *inbox) pushOnce(event Event) {
 	q.Wake()
 }
 
-// pop does not wait.
-func (q *inbox) pop() (item, bool) {
+// pop does not wait. It passes over the events that are postponed, and returns them first once they are not.
+func (q *inbox) pop(postpones func(Event) bool) (item, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.mu.items.Len() == 0 {
+	from := &q.mu.postponed
+	if from.Len() == 0 || postpones(from.At(0).event) {
+		from = &q.mu.items
+		for from.Len() > 0 && postpones(from.At(0).event) {
+			q.mu.postponed.Push(from.Pop())
+		}
+	}
+	if from.Len() == 0 {
 		return item{}, false
 	}
-	next := q.mu.items.Pop()
+	next := from.Pop()
 	if next.reply != nil {
 		q.mu.requests--
 	} else {
@@ -102,7 +110,8 @@ func (q *inbox) close() {
 	q.mu.Lock()
 	q.mu.closed = true
 	q.mu.Unlock()
-	for left, ok := q.pop(); ok; left, ok = q.pop() {
+	none := func(Event) bool { return false }
+	for left, ok := q.pop(none); ok; left, ok = q.pop(none) {
 		left.answer(left.refuse)
 	}
 }

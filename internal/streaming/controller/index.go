@@ -11,7 +11,7 @@ import (
 
 // index lets an event find its partitions without visiting all. Each set may have too many members, so every reader
 // checks them. None may lack one: a change of an assignment calls assign, and any other decision about a partition
-// calls note, also if it writes nothing.
+// calls note, also if it writes nothing. A controlled shutdown decides nothing about a single replica.
 type index struct {
 	hosted    map[cluster.BrokerID]map[*topic]bool // the topics with a replica on a broker
 	unusual   map[*partition]bool                  // see isUnusual
@@ -72,7 +72,7 @@ func (x *index) remove(t *topic) {
 }
 
 // partitionsOn returns the partitions with a replica on one of the brokers, without those of topics
-// that are being deleted. They are sorted.
+// that are being deleted. They are sorted. In a partial model, only early ones count.
 func (m *model) partitionsOn(ids ...cluster.BrokerID) (parts []*partition) {
 	ids = slices.Sorted(slices.Values(ids))
 	wanted := func(id cluster.BrokerID) bool {
@@ -85,7 +85,8 @@ func (m *model) partitionsOn(ids ...cluster.BrokerID) (parts []*partition) {
 	}
 	for _, t := range sortedTopics(topics) {
 		for _, p := range t.partitions {
-			if t.deletion == nil && slices.ContainsFunc(p.assignment.Replicas, wanted) {
+			served := t.deletion == nil && (p.early || !m.partial)
+			if served && slices.ContainsFunc(p.assignment.Replicas, wanted) {
 				parts = append(parts, p)
 			}
 		}

@@ -225,7 +225,7 @@ func (o *outbox) flushMetadata(out *pendingUpdates) {
 			continue
 		}
 		request := kmsg.NewPtrUpdateMetadataRequest()
-		if everything {
+		if everything && !o.partial {
 			request.TopicStates = all()
 			metadata.MarkEverything(request, unsettled())
 		} else {

@@ -74,7 +74,9 @@ func (m *model) hasEligibleOnline(p *partition) bool {
 // leavesEarly reports whether a replica has failed, and Kafka would still take it for alive.
 func (m *model) leavesEarly(p *partition, id cluster.BrokerID) bool {
 	_, lingers := m.lingering[id]
-	return lingers || (!m.kafkaDrops(p, id) && !m.live(id))
+	mayLinger := m.partial && !m.registered(id) // lingerAbsent has not seen all partitions yet
+	keepsSession := !m.kafkaDrops(p, id) && !m.live(id)
+	return lingers || mayLinger || keepsSession
 }
 
 // kafkaWouldWait reports whether Kafka would still take a replica for alive and in sync that cannot lead here. Then it

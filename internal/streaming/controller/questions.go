@@ -39,6 +39,9 @@ func (q *openInquiry) knows(b *broker) bool {
 
 // ask is askAbout for all partitions that have or need an inquiry.
 func (q *inquiries) ask() {
+	if q.partial {
+		return
+	}
 	q.askAbout(q.unusualPartitions(func(p *partition) bool { return p.inquiry != nil || q.needsInquiry(p) }))
 }
 

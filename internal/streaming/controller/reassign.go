@@ -198,7 +198,7 @@ func inSync(p *partition) bool {
 
 // mayEnd reports whether a partition has a reassignment that need not wait any longer.
 func (r *reassignments) mayEnd(p *partition) bool {
-	if !p.assignment.Reassigning() || p.topic.deletion != nil {
+	if !p.assignment.Reassigning() || p.topic.deletion != nil || r.partial {
 		return false
 	}
 	return inSync(p) || r.onlyFullReplicasLag(p)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -53,12 +54,15 @@ type recorder struct {
 	stopMeasuring context.CancelFunc
 
 	// Owned by the controller's goroutine.
+	began     time.Time // of the term
+	tookOver  bool      // the queue has had the wave that ends the takeover
 	handed    int       // waves offered to the queue
 	newcomers bool      // some new partitions are not in any record of leaders yet
 	listed    time.Time // when the last record of leaders was queued
 
 	// Owned by run.
 	sequence   int64
+	early      []*recording                         // they wait for catchUp, which needs all leaders
 	leaderless map[cluster.TopicPartition]time.Time // partitions without a leader, and since when
 }
 
@@ -69,7 +73,8 @@ type recording struct {
 	elections []journal.Election
 	leaders   []journal.Leadership // after the wave; nil: do not write them
 	winners   []*channel
-	takeover  bool
+	early     bool          // during the takeover
+	takeover  bool          // at its end
 	written   chan struct{} // closed when this recording and all before it were handled; may be nil
 }
 
@@ -77,21 +82,25 @@ func newRecorder(ctx context.Context, c *Controller) *recorder {
 	measuring, stopMeasuring := context.WithCancel(ctx)
 	return &recorder{
 		self: c.config.Self, registry: c.config.Registry, fence: c.fence, ctx: ctx, logger: c.logger, absences: &c.absences, metrics: &c.metrics,
-		runner: c.runner, wake: queue.NewSignal(), measuring: measuring, stopMeasuring: stopMeasuring,
+		began: c.runner.Now(), runner: c.runner, wake: queue.NewSignal(), measuring: measuring, stopMeasuring: stopMeasuring,
 		queue: make(chan recording, recorderQueueMax), done: make(chan struct{}), leaderless: map[cluster.TopicPartition]time.Time{},
 	}
 }
 
 // record queues the elections that the core has held since began.
-func (r *recorder) record(core *Core, began time.Time, channels map[cluster.BrokerID]*channel, takeover bool) {
-	wave := recording{began: began, at: r.runner.Now(), elections: core.Elections(), takeover: takeover}
+func (r *recorder) record(core *Core, began time.Time, channels map[cluster.BrokerID]*channel) {
+	wave := recording{began: began, at: r.runner.Now(), elections: core.Elections(), early: core.TakingOver()}
+	if !wave.early && !r.tookOver {
+		wave.takeover = true
+		wave.began = r.began
+	}
 	r.newcomers = r.newcomers || core.Initialised()
 	overdue := r.newcomers && wave.at.Sub(r.listed) > newcomersPause
-	if len(wave.elections) == 0 && !takeover && !overdue {
+	if len(wave.elections) == 0 && !wave.takeover && !overdue {
 		return
 	}
-	periodic := r.handed%leadersEvery == 0 || len(wave.elections) > leadersAfter
-	if takeover || overdue || periodic {
+	periodic := !wave.early && (r.handed%leadersEvery == 0 || len(wave.elections) > leadersAfter)
+	if wave.takeover || overdue || periodic {
 		r.list(&wave, core)
 	}
 	told := map[cluster.BrokerID]bool{}
@@ -105,6 +114,7 @@ func (r *recorder) record(core *Core, began time.Time, channels map[cluster.Brok
 	select {
 	case <-r.done:
 	case r.queue <- wave:
+		r.tookOver = !wave.early
 		r.wake.Wake()
 	default:
 		r.logger.Warn("elections are missing from the journal: the coordinators are slow", "partitions", len(wave.elections))
@@ -183,14 +193,23 @@ func (r *recorder) run() {
 func (r *recorder) write(wave *recording) error {
 	r.measure(wave)
 	r.metrics.add(wave.elections)
+	if wave.early {
+		r.early = append(r.early, new(*wave))
+		return nil
+	}
+	due := append(r.early, wave)
+	r.early = nil
 	if wave.takeover {
-		if err := r.catchUp(wave); err != nil {
+		if err := r.catchUp(due, wave.leaders); err != nil {
 			return err
 		}
 	}
-	if len(wave.elections) > 0 {
+	for _, one := range due {
+		if len(one.elections) == 0 {
+			continue
+		}
 		if err := r.append(&journal.Wave{
-			At: wave.at, Controller: r.self, ControllerEpoch: r.fence.Epoch, Changes: journal.Group(wave.elections),
+			At: one.at, Controller: r.self, ControllerEpoch: r.fence.Epoch, Changes: journal.Group(one.elections),
 		}); err != nil {
 			return err
 		}
@@ -259,18 +278,21 @@ func (r *recorder) measure(wave *recording) {
 
 // catchUp continues the journal of earlier controllers. It first adds the elections without a
 // record. They were held by controllers that died before they wrote it, or that keep no journal.
-func (r *recorder) catchUp(wave *recording) error {
+// waves are this term's, and leaders those after them.
+func (r *recorder) catchUp(waves []*recording, leaders []journal.Leadership) error {
 	earlier, err := r.registry.Journal(r.ctx)
 	if err != nil {
 		return err
 	}
 	r.sequence = earlier.Last()
-	own := map[cluster.TopicPartition]cluster.BrokerID{} // the leaders before this wave
-	for i := len(wave.elections) - 1; i >= 0; i-- {
-		own[wave.elections[i].Partition] = wave.elections[i].From
+	own := map[cluster.TopicPartition]cluster.BrokerID{} // the leaders before this term
+	for _, wave := range slices.Backward(waves) {
+		for i := range slices.Backward(wave.elections) {
+			own[wave.elections[i].Partition] = wave.elections[i].From
+		}
 	}
 	var differing []cluster.TopicPartition
-	for _, found := range wave.leaders {
+	for _, found := range leaders {
 		if from, elected := own[found.Partition]; elected {
 			found.Leader = from
 		}

@@ -59,3 +59,20 @@ func TestNextControllerContinuesTheJournal(t *testing.T) {
 		t.Errorf("record %+v", wave)
 	}
 }
+
+// An early election is written after the takeover has compared the journal with the states. It must not count as missing.
+func TestEarlyElectionsAreRecorded(t *testing.T) {
+	s := newStageThatIsTold(t, 3, true)
+	victim := s.awaitController(0)
+	heir := s.brokers[1+victim.id%3]
+	s.createTopic("t", ids(victim.id, heir.id))
+	s.awaitLeader(heir.id, victim.id, "t")
+	victim.controller.AwaitAnswers(t.Context())
+	s.awaitWatched(victim)
+
+	victim.silence()
+	wave, change := heir.awaitElection(journal.Died)
+	if wave.Sequence != 1 || wave.ControllerEpoch != 2 || change.From != victim.id || change.To != heir.id || change.Gap() <= 0 {
+		t.Errorf("record %+v", wave)
+	}
+}

@@ -229,7 +229,7 @@ func notControllerFor(request kmsg.Request) kmsg.Response {
 func (c *Controller) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		until := c.later.deliver(c.runner.Now(), c.inbox)
-		if next, ok := c.inbox.pop(); ok {
+		if next, ok := c.inbox.pop(c.postpones); ok {
 			c.process(next)
 		} else {
 			c.runner.Wait(ctx, until, c.inbox.Ready())
@@ -241,12 +241,23 @@ func (c *Controller) run(ctx context.Context) {
 	close(c.done)
 }
 
+// postpones reports whether an event has to wait for the end of the takeover. Those that can end the term do not.
+func (c *Controller) postpones(event Event) bool {
+	switch event.(type) {
+	case controllerMoved, sessionExpired, sessionRenewed:
+		return false
+	}
+	return c.core != nil && c.core.Postpones(event)
+}
+
 func (c *Controller) process(next item) {
 	switch event := next.event.(type) {
 	case started:
 		c.elect()
 	case controllerMoved:
 		c.elect()
+	case takeoverResumed:
+		c.takeOver(event)
 	case incumbentRefused:
 		c.depose(event)
 	case controllerUnresponsive:
@@ -281,7 +292,7 @@ func (c *Controller) step(next item) {
 	began := c.runner.Now()
 	c.perform(c.core.Step(next.event, began), &next)
 	next.answer(next.refuse) // does nothing unless the core resigned before it replied
-	c.record(began, false)
+	c.record(began)
 }
 
 // AwaitAnswers returns when the brokers that respond have answered all requests that this controller has sent or
@@ -337,14 +348,14 @@ func (c *Controller) awaitChannels(awaited *answersAwaited) {
 }
 
 // record passes the elections that followed from an event to the recorder.
-func (c *Controller) record(began time.Time, takeover bool) {
+func (c *Controller) record(began time.Time) {
 	if c.core == nil {
 		return
 	}
 	for cause, count := range c.core.ISRShrinks() {
 		c.metrics.isrShrinks.Add(cause, count)
 	}
-	c.recorder.record(c.core, began, c.channels, takeover)
+	c.recorder.record(c.core, began, c.channels)
 }
 
 func (c *Controller) remind(event Event, after time.Duration) {

@@ -23,6 +23,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/wire"
@@ -74,6 +75,7 @@ type scriptedBroker struct {
 	controller *Controller
 	follower   atomic.Pointer[Controller] // gets the watch events
 	epoch      cluster.BrokerEpoch
+	heard      *metadata.Cache
 	once       sync.Once
 	busy       sync.Mutex  // a test locks it to keep the broker from answering
 	frozen     atomic.Bool // busy also holds up pings
@@ -90,7 +92,7 @@ func testLogger(t testing.TB) *slog.Logger {
 
 func (s *stage) start(id cluster.BrokerID) *scriptedBroker {
 	s.t.Helper()
-	b := &scriptedBroker{s: s, id: id}
+	b := &scriptedBroker{s: s, id: id, heard: metadata.New()}
 	listener, err := net.Listen("tcp", porttest.Address(s.t))
 	if err != nil {
 		s.t.Fatal(err)
@@ -120,6 +122,7 @@ func (s *stage) start(id cluster.BrokerID) *scriptedBroker {
 	}
 	b.controller = New(Config{
 		Self: id, Registry: b.registry, Listener: "PLAINTEXT", Logger: testLogger(s.t).With("broker", id),
+		Hint:  func() Hint { return b.heard.Image() },
 		Peers: peers.New(peers.Config{Self: id, Dial: s.links.from(id)}), Settings: Settings{LeaderImbalancePercent: 10, DeleteTopics: true},
 	})
 	b.follower.Store(b.controller)
@@ -134,6 +137,9 @@ func (b *scriptedBroker) serve(listener net.Listener) {
 	b.server = wire.NewServer(wire.ServerOptions{})
 	for key, version := range map[int16]int16{4: leaderAndISRVersion, 5: stopReplicaVersion, 6: updateMetadataVersion} {
 		b.server.Handle(key, 0, version, func(request *wire.Request) {
+			if body, ok := request.Body.(*kmsg.UpdateMetadataRequest); ok {
+				b.heard.ApplyUpdateMetadata(body)
+			}
 			b.s.received <- received{b.id, request.Body}
 			b.busy.Lock()
 			defer b.busy.Unlock()

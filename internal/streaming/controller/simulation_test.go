@@ -27,6 +27,7 @@ func TestSimulation(t *testing.T) {
 			s := newSimulation(t, uint64(seed))
 			for range 120 {
 				s.event()
+				s.checkIndex()
 			}
 			s.recover()
 		})

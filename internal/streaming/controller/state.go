@@ -20,7 +20,8 @@ type partition struct {
 	assignment registry.Assignment
 	state      cluster.PartitionState
 	known      bool
-	announced  bool         // this controller has written a state, and told all replicas
+	announced  bool         // this controller has told all replicas
+	early      bool         // it is served while the model is partial
 	inquiry    *openInquiry // set while it needs one; see model.needsInquiry
 	cleared    clearance
 	reprieve   reprieve
@@ -99,6 +100,8 @@ type model struct {
 	census    *census  // nil if it must be rebuilt
 	byTopicID map[cluster.TopicID]*topic
 	index     index
+	// partial is set while a new controller reads. Topics can be missing, and known only counts for early partitions: see early.go.
+	partial bool
 	// unreadable are topics that exist, but whose znode does not parse. They are not in topics.
 	unreadable map[string]bool
 	// ours has the brokers whose last registration that this controller has seen was understudy's.

@@ -29,6 +29,7 @@ type world struct {
 	fence      registry.Fence
 	now        time.Time
 	session    time.Duration // Settings.SessionTimeout
+	chunk      int           // Settings.Chunk
 	ids        uint64
 	known      cluster.TopicID // of every topic, according to the brokers; zero: none
 	sends      []Send
@@ -70,6 +71,11 @@ func newWorld(t testing.TB) *world {
 func (w *world) electedCore(self cluster.BrokerID) { w.startCore(self, elected{}) }
 
 func (w *world) startCore(self cluster.BrokerID, event elected) {
+	w.beginTakeover(self, event)
+	w.finishTakeover()
+}
+
+func (w *world) beginTakeover(self cluster.BrokerID, event elected) {
 	node := w.nodes[registry.PathControllerEpoch]
 	node.version++
 	w.fence = registry.Fence{Epoch: cluster.ControllerEpoch(node.version), Version: node.version}
@@ -77,10 +83,17 @@ func (w *world) startCore(self cluster.BrokerID, event elected) {
 	w.step(event)
 }
 
+// finishTakeover continues a takeover that has paused.
+func (w *world) finishTakeover() {
+	for w.core.TakingOver() {
+		w.step(takeoverResumed{})
+	}
+}
+
 func (w *world) newCore(self cluster.BrokerID) *Core {
 	return NewCore(CoreConfig{
 		Self: self, Epoch: w.fence.Epoch, Listener: "PLAINTEXT", Health: health.Summary{Verdict: w.newVerdict, Order: w.newOrder},
-		Settings: Settings{LeaderImbalancePercent: 10, DeleteTopics: true, SessionTimeout: w.session},
+		Settings: Settings{LeaderImbalancePercent: 10, DeleteTopics: true, SessionTimeout: w.session, Chunk: w.chunk},
 		TopicID: func(string) cluster.TopicID {
 			if !w.known.IsZero() {
 				return w.known
@@ -247,6 +260,20 @@ func (w *world) checkState(p string, before, after []byte) {
 	if next.LeaderEpoch < last.LeaderEpoch || next.ControllerEpoch < last.ControllerEpoch {
 		w.t.Fatalf("%s: epochs fall from %s to %s", p, before, after)
 	}
+}
+
+// checkIndex checks that the core's index lacks no partition.
+func (w *world) checkIndex() {
+	w.t.Helper()
+	core := w.core
+	core.eachPartition(func(p *partition) {
+		unlisted := func(id cluster.BrokerID) bool { return !core.index.hosted[id][p.topic] }
+		stops := len(p.assignment.Replicas) == 1 && core.registered(p.state.Leader) && core.brokers[p.state.Leader].shuttingDown
+		unusual := p.topic.deletion == nil && core.isUnusual(p) && !stops
+		if slices.ContainsFunc(p.assignment.Replicas, unlisted) || (unusual && !core.index.unusual[p]) || (p.isMisplaced() && !core.index.misplaced[p]) {
+			w.t.Fatalf("the index lacks %v on %+v with %+v", p.tp, p.assignment, p.state)
+		}
+	})
 }
 
 func (w *world) decode(p string, data []byte) cluster.PartitionState {
