@@ -126,7 +126,7 @@ func (e *engine) reply(response kmsg.Response) {
 }
 
 func (e *engine) send(to cluster.BrokerID, request kmsg.Request) {
-	e.effects.Sends = append(e.effects.Sends, Send{to, request})
+	e.effects.Sends = append(e.effects.Sends, Send{To: to, Request: request})
 }
 
 // readNotes reads and deletes the notifications under a znode.

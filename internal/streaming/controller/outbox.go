@@ -21,8 +21,9 @@ const (
 // Send is a request to a broker. The requests to one broker leave in their order in Effects. Those
 // to different brokers leave at the same time.
 type Send struct {
-	To      cluster.BrokerID
-	Request kmsg.Request
+	To       cluster.BrokerID
+	Request  kmsg.Request
+	encoding sharedEncoding // only for UpdateMetadata
 }
 
 // outbox collects the changes that the brokers must learn. flush makes the requests, which describe
@@ -196,8 +197,8 @@ func (o *outbox) leaderAndISRRequest(to cluster.BrokerID, set map[*partition]boo
 		}
 		leaders[p.state.Leader] = struct{}{}
 	}
-	for _, id := range o.brokerIDs() {
-		if _, leads := leaders[id]; !leads {
+	for _, id := range slices.Sorted(maps.Keys(leaders)) {
+		if !o.registered(id) {
 			continue
 		}
 		if endpoint, ok := o.brokers[id].Endpoint(o.listener); ok {
@@ -219,13 +220,15 @@ func (o *outbox) flushMetadata(out *pendingUpdates) {
 	common := sync.OnceValue(func() []kmsg.UpdateMetadataRequestTopicState { return o.metadataStates(sortedPartitions(out.metadata)) })
 	all := sync.OnceValue(o.allMetadataStates)
 	unsettled := sync.OnceValue(o.unsettledTopics)
+	encodings := map[bool]sharedEncoding{} // by whether the request has everything
 	for _, id := range o.brokerIDs() {
 		everything, alone := out.metadataTo[id]
 		if !alone && !out.metadataAll {
 			continue
 		}
+		everything = everything && !o.partial
 		request := kmsg.NewPtrUpdateMetadataRequest()
-		if everything && !o.partial {
+		if everything {
 			request.TopicStates = all()
 			metadata.MarkEverything(request, unsettled())
 		} else {
@@ -237,7 +240,10 @@ func (o *outbox) flushMetadata(out *pendingUpdates) {
 		request.ControllerEpoch = int32(o.epoch)
 		request.BrokerEpoch = int64(o.brokers[id].Epoch)
 		request.LiveBrokers = live
-		o.send(id, request)
+		if encodings[everything] == nil {
+			encodings[everything] = shareEncoding(request)
+		}
+		o.effects.Sends = append(o.effects.Sends, Send{id, request, encodings[everything]})
 	}
 }
 

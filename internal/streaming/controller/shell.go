@@ -374,7 +374,7 @@ func (c *Controller) perform(effects Effects, request *item) {
 		}
 		for _, send := range effects.Sends {
 			if channel := c.channels[send.To]; channel != nil {
-				channel.send(send.Request)
+				channel.send(send.forChannel())
 			}
 		}
 		for _, response := range effects.Replies {
