@@ -27,8 +27,8 @@ const (
 	// Each record of leaders lists the whole cluster, and some clients create many topics.
 	newcomersPause = 10 * time.Second
 	// The recorder writes a record of all leaders at least once in leadersEvery waves. It also
-	// writes one after a wave of more than leadersAfter partitions, whose own record may be too
-	// small for all of them.
+	// writes one after a wave of more than leadersAfter partitions, which may take several records,
+	// and of which 0.1.0 may read only an excerpt.
 	leadersEvery = journal.WavesMax / 4
 	leadersAfter = 100
 )
@@ -221,10 +221,15 @@ func (r *recorder) write(wave *recording) error {
 }
 
 func (r *recorder) append(wave *journal.Wave) error {
-	r.sequence++
-	wave.Sequence = r.sequence
 	wave.At = wave.At.UTC().Truncate(time.Millisecond)
-	return r.registry.WriteElections(r.ctx, &r.fence, wave)
+	for _, part := range wave.Split() {
+		r.sequence++
+		part.Sequence = r.sequence
+		if err := r.registry.WriteElections(r.ctx, &r.fence, &part); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // measure sets how long each partition had no leader. If the old leader's process died, the time
@@ -291,16 +296,13 @@ func (r *recorder) catchUp(waves []*recording, leaders []journal.Leadership) err
 			own[wave.elections[i].Partition] = wave.elections[i].From
 		}
 	}
-	var differing []cluster.TopicPartition
-	for _, found := range leaders {
-		if from, elected := own[found.Partition]; elected {
-			found.Leader = from
-		}
-		if earlier.Differs(found) {
-			differing = append(differing, found.Partition)
+	leaders = slices.Clone(leaders)
+	for i := range leaders {
+		if from, elected := own[leaders[i].Partition]; elected {
+			leaders[i].Leader = from
 		}
 	}
-	states, err := r.registry.States(r.ctx, differing)
+	states, err := r.registry.States(r.ctx, earlier.Differing(leaders))
 	if err != nil {
 		return err
 	}

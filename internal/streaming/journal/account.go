@@ -25,6 +25,7 @@ type Account struct {
 func (o *Overview) Account(since time.Time) Account {
 	var a Account
 	var sequence int64
+	elections := historyOf(o.Waves)
 	for i := range o.Waves {
 		wave := &o.Waves[i]
 		gap := wave.Sequence > sequence+1
@@ -38,7 +39,7 @@ func (o *Overview) Account(since time.Time) Account {
 			if change.Rule == Partial {
 				a.Partial = append(a.Partial, Event{wave, change})
 			}
-			if doubt := change.doubt(o.Waves[i+1:]); doubt != "" {
+			if doubt := change.doubt(elections.after(i)); doubt != "" {
 				a.Doubt = doubt + ", by " + wave.At.UTC().Format(time.DateTime) + " UTC" // it may be an earlier failover
 			}
 		}
@@ -70,12 +71,13 @@ const allDown = "all in-sync replicas of a partition were down at the same time"
 
 // Unrecorded returns a doubt about what the States show since a time, and the journal does not. It is "" if there is none.
 func (o *Overview) Unrecorded(since time.Time) string {
+	elections := historyOf(o.Waves)
 	for i := range o.States {
 		s := &o.States[i]
 		if s.LeaderEpoch > 0 && s.ChangedAt.After(since) && (o.Began.IsZero() || s.ChangedAt.Add(recordLag).Before(o.Began)) {
 			return "the journal was deleted, or begins after some elections"
 		}
-		if o.ledAcrossRestart(s, since) {
+		if o.ledAcrossRestart(s, since, elections) {
 			return allDown
 		}
 	}
@@ -83,22 +85,18 @@ func (o *Overview) Unrecorded(since time.Time) string {
 }
 
 // ledAcrossRestart reports whether a partition's leader has registered again since a time, without an election after that.
-func (o *Overview) ledAcrossRestart(s *State, since time.Time) bool {
-	at := slices.IndexFunc(o.Brokers, func(b cluster.Broker) bool { return b.ID == s.Leader })
-	if at < 0 || int64(o.Brokers[at].Epoch) <= s.Created || time.UnixMilli(o.Brokers[at].RegisteredMs).Before(since) {
+func (o *Overview) ledAcrossRestart(s *State, since time.Time, elections history) bool {
+	leader := o.broker(s.Leader)
+	if leader == nil || int64(leader.Epoch) <= s.Created || time.UnixMilli(leader.RegisteredMs).Before(since) {
 		return false
 	}
-	elects := func(c Change) bool { return c.Partitions[s.Partition.Topic].Contains(s.Partition.Partition) }
-	for i := len(o.Waves) - 1; i >= 0; i-- {
-		if o.Waves[i].Zxid > int64(o.Brokers[at].Epoch) && slices.ContainsFunc(o.Waves[i].Changes, elects) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(elections[s.Partition.Topic], func(m mention) bool {
+		return o.Waves[m.wave].Zxid > int64(leader.Epoch) && m.spans.Contains(s.Partition.Partition)
+	})
 }
 
 // doubt returns why an election that is not known to lose records may have lost some, or "".
-func (c *Change) doubt(later []Wave) string {
+func (c *Change) doubt(later sequel) string {
 	switch {
 	case c.Rule.Lossy(), len(c.Preserved) > 0, c.allOrderly(later):
 		return ""

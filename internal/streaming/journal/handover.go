@@ -23,9 +23,10 @@ func HandedOver(waves []Wave, tp cluster.TopicPartition, replica cluster.BrokerI
 			return false
 		}
 		agreed := false
+		later := func(tp cluster.TopicPartition) Decision { return nextDecision(tp, waves[i+1:]) }
 		for _, change := range wave.Changes {
 			named := change.Partitions[tp.Topic].Contains(tp.Partition)
-			if (named || change.lacksNames()) && !change.orderly(tp, waves[i+1:]) {
+			if (named || change.lacksNames()) && !change.orderly(tp, later) {
 				return false
 			}
 			// After the truncation, the replica can be in sync again before the next election.
@@ -41,14 +42,14 @@ func HandedOver(waves []Wave, tp cluster.TopicPartition, replica cluster.BrokerI
 
 // orderly reports whether a partition's next leader is proven to have all that the old one has acknowledged, also with acks=1.
 // A time without a leader is judged at its beginning, by the election in the later waves that ends it.
-func (c *Change) orderly(tp cluster.TopicPartition, later []Wave) bool {
+func (c *Change) orderly(tp cluster.TopicPartition, later sequel) bool {
 	switch {
 	case c.From < 0:
 		return len(c.Preserved) > 0
 	case c.To >= 0:
 		return c.Drained || slices.Contains(c.Preserved, c.From)
 	}
-	preserved := nextDecision(tp, later).Preserved
+	preserved := later(tp).Preserved
 	if c.Cause == Unrecorded && len(preserved) > 1 { // another member may have led in between
 		return false
 	}
@@ -56,7 +57,7 @@ func (c *Change) orderly(tp cluster.TopicPartition, later []Wave) bool {
 }
 
 // allOrderly reports whether the change is orderly for all its partitions.
-func (c *Change) allOrderly(later []Wave) bool {
+func (c *Change) allOrderly(later sequel) bool {
 	for topic, spans := range c.Partitions { // any order: all must be
 		for _, span := range spans {
 			for number := span.First; number <= span.Last; number++ {

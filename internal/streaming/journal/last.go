@@ -31,30 +31,32 @@ const failoverGap = time.Minute
 // broker may have been elected in several waves. The failover begins after the last wave in which
 // the broker became a leader.
 func (o *Overview) LastFailover() *Failover {
-	var f *Failover
-	for i := len(o.Waves) - 1; i >= 0; i-- {
-		wave := &o.Waves[i]
-		if f == nil {
-			for _, change := range wave.Changes {
-				if change.isFailover() && (f == nil || !slices.Contains(f.Victims, change.From)) {
-					if f == nil {
-						f = &Failover{Wave: wave}
-					}
-					f.Victims = append(f.Victims, change.From)
-				}
+	last := len(o.Waves) - 1
+	for last >= 0 && !slices.ContainsFunc(o.Waves[last].Changes, func(c Change) bool { return c.isFailover() }) {
+		last--
+	}
+	if last < 0 {
+		return nil
+	}
+	f := &Failover{Wave: &o.Waves[last]}
+	for i := last; i >= 0 && o.Waves[i].isPartOf(f.Wave); i-- {
+		for _, change := range o.Waves[i].Changes {
+			if change.isFailover() && !slices.Contains(f.Victims, change.From) {
+				f.Victims = append(f.Victims, change.From)
 			}
 		}
-		if f == nil {
-			continue
-		}
+	}
+	elections := historyOf(o.Waves)
+	for i := last; i >= 0; i-- {
+		wave := &o.Waves[i]
 		returned := slices.ContainsFunc(wave.Changes, func(c Change) bool { return slices.Contains(f.Victims, c.To) })
-		if wave != f.Wave && (returned || f.began.Sub(wave.At) > failoverGap) {
+		if !wave.isPartOf(f.Wave) && (returned || f.began.Sub(wave.At) > failoverGap) {
 			break
 		}
 		for _, change := range wave.Changes {
 			if change.isFailover() && slices.Contains(f.Victims, change.From) {
 				f.Changes, f.began = append(f.Changes, change), wave.At
-				f.abrupt = f.abrupt || !change.allOrderly(o.Waves[i+1:])
+				f.abrupt = f.abrupt || !change.allOrderly(elections.after(i))
 			}
 		}
 	}
@@ -207,7 +209,7 @@ func (f *Failover) successors() string {
 func (o *Overview) endedWaits(f *Failover) (text string) {
 	counts := map[string]int{}
 	for i := range o.Waves {
-		if o.Waves[i].Sequence < f.Wave.Sequence {
+		if o.Waves[i].Sequence < f.Wave.Sequence && !o.Waves[i].isPartOf(f.Wave) {
 			continue
 		}
 		for _, change := range o.Waves[i].Changes {

@@ -107,17 +107,9 @@ type State struct {
 
 // lastLeader returns a partition's leader according to the journal. ok is false if the journal does
 // not know the partition, or only has an earlier topic of that name.
-func (j *Journal) lastLeader(tp cluster.TopicPartition, created int64) (leader cluster.BrokerID, ok bool) {
-	for i := len(j.Waves) - 1; i >= 0 && j.Waves[i].Sequence > j.Leaders.Sequence; i-- {
-		wave := &j.Waves[i]
-		if wave.Zxid < created {
-			return cluster.NoBroker, false
-		}
-		for c := range wave.Changes {
-			if wave.Changes[c].Partitions[tp.Topic].Contains(tp.Partition) {
-				return wave.Changes[c].To, true
-			}
-		}
+func (j *Journal) lastLeader(elections history, tp cluster.TopicPartition, created int64) (leader cluster.BrokerID, ok bool) {
+	if last := elections.last(tp); last != nil && j.Waves[last.wave].Sequence > j.Leaders.Sequence {
+		return last.change.To, j.Waves[last.wave].Zxid >= created
 	}
 	leaders := j.Leaders.Topics[tp.Topic]
 	if j.Leaders.Zxid < created || int(tp.Partition) >= len(leaders) {
@@ -126,10 +118,15 @@ func (j *Journal) lastLeader(tp cluster.TopicPartition, created int64) (leader c
 	return leaders[tp.Partition], true
 }
 
-// Differs reports whether a partition's leader is not the one in the journal.
-func (j *Journal) Differs(one Leadership) bool {
-	leader, ok := j.lastLeader(one.Partition, 0)
-	return ok && leader != one.Leader
+// Differing returns the partitions whose leaders are not the ones in the journal.
+func (j *Journal) Differing(list []Leadership) (partitions []cluster.TopicPartition) {
+	elections := historyOf(j.Waves)
+	for _, one := range list {
+		if leader, ok := j.lastLeader(elections, one.Partition, 0); ok && leader != one.Leader {
+			partitions = append(partitions, one.Partition)
+		}
+	}
+	return partitions
 }
 
 // Missed returns the elections that led to these states but have no record, as one wave for each
@@ -138,9 +135,10 @@ func (j *Journal) Differs(one Leadership) bool {
 func (j *Journal) Missed(states []State) []Wave {
 	elections := map[cluster.ControllerEpoch][]Election{}
 	at := map[cluster.ControllerEpoch]time.Time{}
+	recorded := historyOf(j.Waves)
 	for i := range states {
 		s := &states[i]
-		leader, ok := j.lastLeader(s.Partition, s.Created)
+		leader, ok := j.lastLeader(recorded, s.Partition, s.Created)
 		if !ok || leader == s.Leader {
 			continue
 		}

@@ -40,8 +40,15 @@ type Event struct {
 }
 
 // Runs reports whether a broker is registered.
-func (o *Overview) Runs(id cluster.BrokerID) bool {
-	return slices.ContainsFunc(o.Brokers, func(b cluster.Broker) bool { return b.ID == id })
+func (o *Overview) Runs(id cluster.BrokerID) bool { return o.broker(id) != nil }
+
+func (o *Overview) broker(id cluster.BrokerID) *cluster.Broker {
+	for i := range o.Brokers {
+		if o.Brokers[i].ID == id {
+			return &o.Brokers[i]
+		}
+	}
+	return nil
 }
 
 // InSync reports whether every replica of every partition is in sync.
@@ -81,6 +88,9 @@ func (o *Overview) Events(states []State) []Event {
 			changes = wave.Summary()
 		}
 		for _, change := range changes {
+			if len(states) == 0 || change.Partitions[states[0].Partition.Topic] == nil {
+				continue
+			}
 			var numbers []int32
 			for i := range states {
 				s := &states[i]
@@ -101,14 +111,20 @@ func (o *Overview) Events(states []State) []Event {
 // Summary returns the changes of a wave without their candidates. Changes that differ only in the
 // candidates are merged.
 func (w *Wave) Summary() []Change {
+	type outcome struct {
+		from, to cluster.BrokerID
+		cause    Cause
+		rule     Rule
+		drained  bool
+	}
 	var merged []Change
+	places := map[outcome]int{}
 	for _, change := range w.Changes {
 		change.Replicas, change.Preserved = nil, nil
-		at := slices.IndexFunc(merged, func(other Change) bool {
-			other.Inquiry = change.Inquiry
-			return other.key() == change.key()
-		})
-		if at < 0 {
+		key := outcome{change.From, change.To, change.Cause, change.Rule, change.Drained}
+		at, found := places[key]
+		if !found {
+			places[key] = len(merged)
 			change.Partitions = maps.Clone(change.Partitions)
 			merged = append(merged, change)
 			continue
@@ -119,6 +135,9 @@ func (w *Wave) Summary() []Change {
 			same.Inquiry = ""
 		}
 		same.GapMs, same.AtLeast = max(same.GapMs, change.GapMs), same.AtLeast || change.AtLeast
+		if same.Partitions == nil {
+			same.Partitions = map[string]Spans{}
+		}
 		for _, topic := range sortedKeys(change.Partitions) {
 			same.Partitions[topic] = same.Partitions[topic].with(change.Partitions[topic])
 		}

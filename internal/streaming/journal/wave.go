@@ -15,7 +15,7 @@ import (
 const (
 	// WavesMax is how many waves the journal keeps.
 	WavesMax = 256
-	// WaveBytesMax limits the size of a wave's record. Partitions that do not fit are only counted.
+	// WaveBytesMax limits the size of a wave's record. A larger wave needs several: see Split.
 	WaveBytesMax = 32 << 10
 	// version is the version of the format of Wave and Leaders.
 	version = 1
@@ -187,12 +187,24 @@ func Group(elections []Election) []Change {
 	return changes
 }
 
-// Encode returns the record of a wave, at most WaveBytesMax long. If the wave does not fit, Encode
-// leaves out names of partitions, and then whole changes. The counts stay correct.
+// Encode returns the record of a wave, at most WaveBytesMax long. If the wave needs Split, the record has only an excerpt.
 func (w *Wave) Encode() []byte {
+	whole := *w
+	whole.Version = version
+	if data := mustMarshal(&whole); len(data) <= WaveBytesMax {
+		return data
+	}
+	if packed, records := pack(w.Changes); records == 1 {
+		return mustMarshal(&waveRecord{w.excerpt(excerptBytesMax), packed})
+	}
+	return mustMarshal(w.excerpt(WaveBytesMax))
+}
+
+// excerpt leaves out names of partitions, and then whole changes. The counts stay correct.
+func (w *Wave) excerpt(bytesMax int) Wave {
 	kept := *w
 	kept.Version, kept.Changes = version, nil
-	room := WaveBytesMax - len(mustMarshal(&kept)) - len(`,"omitted":2147483647`)
+	room := bytesMax - len(mustMarshal(&kept)) - len(`,"omitted":2147483647`)
 	for i := range w.Changes {
 		change := w.Changes[i]
 		change.Partitions = nil
@@ -212,7 +224,7 @@ func (w *Wave) Encode() []byte {
 		}
 		kept.Changes = append(kept.Changes, change)
 	}
-	return mustMarshal(&kept)
+	return kept
 }
 
 func mustMarshal(v any) []byte {
@@ -228,13 +240,19 @@ var ErrVersion = errors.New("the record has a newer format")
 
 // DecodeWave reads the record of a wave.
 func DecodeWave(data []byte, zxid int64) (Wave, error) {
-	var w Wave
-	if err := json.Unmarshal(data, &w); err != nil {
-		return w, fmt.Errorf("unreadable record of elections: %w", err)
+	var record waveRecord
+	if err := json.Unmarshal(data, &record); err != nil {
+		return Wave{}, fmt.Errorf("unreadable record of elections: %w", err)
 	}
+	w := record.Wave
 	if w.Version != version {
 		return w, fmt.Errorf("%w: %d", ErrVersion, w.Version)
 	}
 	w.Zxid = zxid
-	return w, nil
+	if record.Packed == nil {
+		return w, nil
+	}
+	changes, err := unpack(record.Packed)
+	w.Changes, w.Omitted = changes, 0
+	return w, err
 }
