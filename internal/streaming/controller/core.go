@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"understudy/internal/streaming/cluster"
@@ -145,7 +146,11 @@ func (c *Core) Initialised() bool { return c.states.records.newcomers }
 
 // Leaders returns the leader of each partition, ordered by partition.
 func (c *Core) Leaders() []journal.Leadership {
-	var out []journal.Leadership
+	count := 0
+	for _, t := range c.topics {
+		count += len(t.partitions)
+	}
+	out := slices.Grow([]journal.Leadership(nil), count)
 	c.eachPartition(func(p *partition) {
 		if p.known {
 			out = append(out, journal.Leadership{Partition: p.tp, Leader: p.state.Leader})

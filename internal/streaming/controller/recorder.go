@@ -62,6 +62,7 @@ type recorder struct {
 
 	// Owned by run.
 	sequence   int64
+	pages      [][]byte                             // of the last record of leaders
 	early      []*recording                         // they wait for catchUp, which needs all leaders
 	leaderless map[cluster.TopicPartition]time.Time // partitions without a leader, and since when
 }
@@ -217,7 +218,9 @@ func (r *recorder) write(wave *recording) error {
 	if wave.leaders == nil {
 		return nil
 	}
-	return r.registry.WriteLeaders(r.ctx, &r.fence, journal.LeadersOf(r.sequence, wave.leaders))
+	var err error
+	r.pages, err = r.registry.WriteLeaders(r.ctx, &r.fence, journal.LeadersOf(r.sequence, wave.leaders), r.pages)
+	return err
 }
 
 func (r *recorder) append(wave *journal.Wave) error {

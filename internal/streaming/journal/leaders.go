@@ -4,22 +4,29 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"maps"
 	"slices"
 	"time"
 
 	"understudy/internal/streaming/cluster"
 )
 
-// LeadersBytesMax limits the size of the Leaders record, because a request to the ensemble may
-// have 1 MiB. If a cluster needs more, from some 200,000 partitions on, its record has no topics.
-// Elections without a record are then not noticed.
-const LeadersBytesMax = 512 << 10
+const (
+	// LeadersBytesMax limits the size of a record of leaders, because a request to the ensemble may
+	// have 1 MiB. A cluster that needs more, from some 100,000 partitions on, has its topics in pages.
+	LeadersBytesMax = 512 << 10
+	// LeadersPages is how many pages there are then. A page that is too large has no topics. Elections
+	// without a record are then not noticed.
+	LeadersPages = 64
+)
 
 // Leaders has the leader of each partition after a wave.
 type Leaders struct {
 	Version  int                           `json:"version"`
-	Sequence int64                         `json:"seq"`    // of the last wave that it includes
-	Topics   map[string][]cluster.BrokerID `json:"topics"` // by partition number
+	Sequence int64                         `json:"seq"`             // of the last wave that it includes
+	Topics   map[string][]cluster.BrokerID `json:"topics"`          // by partition number
+	Paged    bool                          `json:"paged,omitempty"` // the topics are in the pages
 	Zxid     int64                         `json:"-"`
 }
 
@@ -42,13 +49,42 @@ func LeadersOf(sequence int64, list []Leadership) *Leaders {
 	return l
 }
 
-// Encode returns the encoded record. If there are too many topics, it has none.
-func (l *Leaders) Encode() []byte {
-	data := mustMarshal(l)
-	if len(data) > LeadersBytesMax {
-		return mustMarshal(&Leaders{Version: version, Sequence: l.Sequence})
+// Encode returns the encoded record, and its pages if it needs them. A page changes only with the leaders of its topics.
+func (l *Leaders) Encode() (record []byte, pages [][]byte) {
+	if data := mustMarshal(l); len(data) <= LeadersBytesMax {
+		return data, nil
 	}
-	return data
+	var topics [LeadersPages]map[string][]cluster.BrokerID
+	for i := range topics {
+		topics[i] = map[string][]cluster.BrokerID{}
+	}
+	for name, leaders := range l.Topics { // any order: it fills maps
+		topics[crc32.ChecksumIEEE([]byte(name))%LeadersPages][name] = leaders
+	}
+	for _, some := range topics {
+		page := mustMarshal(&Leaders{Version: version, Topics: some})
+		if len(page) > LeadersBytesMax {
+			page = NoLeaders()
+		}
+		pages = append(pages, page)
+	}
+	return mustMarshal(&Leaders{Version: version, Sequence: l.Sequence, Paged: true}), pages
+}
+
+// NoLeaders returns a record without topics.
+func NoLeaders() []byte { return mustMarshal(&Leaders{Version: version}) }
+
+// AddPage adds the topics of a page. It may be newer than the record, because the waves in between lead to the same leaders.
+func (l *Leaders) AddPage(data []byte) error {
+	page, err := DecodeLeaders(data, 0)
+	if err != nil {
+		return err
+	}
+	if l.Topics == nil {
+		l.Topics = map[string][]cluster.BrokerID{}
+	}
+	maps.Copy(l.Topics, page.Topics)
+	return nil
 }
 
 // DecodeLeaders reads what Encode writes.

@@ -1,11 +1,13 @@
 package registry
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"understudy/internal/streaming/cluster"
@@ -26,9 +28,19 @@ func (r *Registry) WriteElections(ctx context.Context, fence *Fence, wave *journ
 	return r.put(ctx, fence, electionsPath(wave.Slot()), wave.Encode())
 }
 
-// WriteLeaders writes the leader of each partition.
-func (r *Registry) WriteLeaders(ctx context.Context, fence *Fence, leaders *journal.Leaders) error {
-	return r.put(ctx, fence, pathElectLeaders, leaders.Encode())
+// WriteLeaders writes the leader of each partition. written has the pages of the caller's last call, which returned them.
+// The record comes after its pages, and only those that have changed are written.
+func (r *Registry) WriteLeaders(ctx context.Context, fence *Fence, leaders *journal.Leaders, written [][]byte) ([][]byte, error) {
+	record, pages := leaders.Encode()
+	for i, page := range pages {
+		if written != nil && bytes.Equal(page, written[i]) {
+			continue
+		}
+		if err := r.put(ctx, fence, pathElectLeaders+"/"+strconv.Itoa(i), page); err != nil {
+			return nil, err
+		}
+	}
+	return pages, r.put(ctx, fence, pathElectLeaders, record)
 }
 
 // put writes a znode of the journal. If the znode does not exist, put creates it with its parents.
@@ -37,9 +49,11 @@ func (r *Registry) put(ctx context.Context, fence *Fence, path string, data []by
 	if err := r.Execute(ctx, fence, []Op{set})[0].Err; !errors.Is(err, ErrNoNode) {
 		return err
 	}
-	results := r.Execute(ctx, fence, []Op{
-		{Kind: OpCreate, Path: pathOwn}, {Kind: OpCreate, Path: PathElections}, {Kind: OpCreate, Path: path, Data: data},
-	})
+	ops := []Op{{Kind: OpCreate, Path: pathOwn}, {Kind: OpCreate, Path: PathElections}}
+	if strings.HasPrefix(path, pathElectLeaders+"/") {
+		ops = append(ops, Op{Kind: OpCreate, Path: pathElectLeaders, Data: journal.NoLeaders()})
+	}
+	results := r.Execute(ctx, fence, append(ops, Op{Kind: OpCreate, Path: path, Data: data}))
 	return results[len(results)-1].Err
 }
 
@@ -73,6 +87,18 @@ func (r *Registry) Journal(ctx context.Context) (*journal.Journal, error) {
 		}
 		if err != nil {
 			r.logger.Warn("ignoring a record of the journal", "path", ops[i].Path, "error", err)
+		}
+	}
+	if !j.Leaders.Paged {
+		return j, nil
+	}
+	pages, err := r.contents(ctx, pathElectLeaders, false)
+	if err != nil && !errors.Is(err, ErrNoNode) {
+		return nil, err
+	}
+	for i := range pages {
+		if err := j.Leaders.AddPage(pages[i].Data); err != nil {
+			r.logger.Warn("ignoring a record of the journal", "path", pages[i].path, "error", err)
 		}
 	}
 	return j, nil
