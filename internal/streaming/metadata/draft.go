@@ -106,6 +106,7 @@ func (d *draft) set(name string, partition int32, state *Partition) {
 	d.recount(old, state)
 	topic.Partitions[partition] = state
 	topic.inSync.add(state.ISR)
+	d.image.shards[nameShard(name)].inSync.add(state.ISR)
 }
 
 // recount changes the brokers' shares when one state replaces another. Either may be nil.

@@ -54,6 +54,7 @@ const shardCount = 256
 type shard struct {
 	topics map[string]*Topic
 	names  map[cluster.TopicID]string
+	inSync brokerFilter // of all topics that it has had
 }
 
 // Topic is one topic. Partitions is indexed by partition number. An entry is nil if the controller

@@ -12,9 +12,14 @@ func (i *Image) TopicsInSyncOn(ids []cluster.BrokerID) (names []string) {
 	wanted.add(ids)
 	named := func(id cluster.BrokerID) bool { return slices.Contains(ids, id) }
 	hasOne := func(p *Partition) bool { return p != nil && slices.ContainsFunc(p.ISR, named) }
-	for topic := range i.Topics() {
-		if topic.inSync.meets(&wanted) && slices.ContainsFunc(topic.Partitions, hasOne) {
-			names = append(names, topic.Name)
+	for at := range i.shards {
+		if !i.shards[at].inSync.meets(&wanted) {
+			continue
+		}
+		for _, topic := range i.shards[at].topics {
+			if topic.inSync.meets(&wanted) && slices.ContainsFunc(topic.Partitions, hasOne) {
+				names = append(names, topic.Name)
+			}
 		}
 	}
 	slices.Sort(names)
