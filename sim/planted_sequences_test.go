@@ -46,4 +46,10 @@ var sequenceBugs = []mutant.Bug{
 		Proves:  []string{"acks-1-lost"},
 		Because: "another broker that stops hands a partition to it",
 	},
+	{
+		Name:    "an early election takes every replica for in sync",
+		Edits:   stmt(inController+"early.go", "p.early = true", "p.early = true; p.state.ISR = p.assignment.Replicas"),
+		Proves:  []string{"committed-lost"},
+		Because: "a new controller elects one that lacks records, before it has read the other partitions",
+	},
 }
