@@ -30,6 +30,18 @@
 // A reassignment ends without the full replicas that it keeps, if that costs no copy (reassign.go).
 // Otherwise the moves off two full brokers would wait for each other.
 //
+// # What an event costs
+//
+// An event visits only the partitions on its brokers, and those that are not at rest (index.go). A new controller
+// elects for failed brokers before it reads the other partitions (early.go). These costs grow with the cluster:
+//
+//   - A takeover reads all states, and then tells each broker about all partitions. That last step is one event, and
+//     a later election queues behind its requests. A broker that starts is told the same.
+//   - A watch does not say which child has changed. So a change of the brokers reads all registrations, and a new or
+//     deleted topic lists all topics.
+//   - Each UpdateMetadata goes to all brokers, and lists all brokers. They share its encoding.
+//   - The recorder lists all leaders after a large wave, and at most once in newcomersPause for new topics.
+//
 // # After a restart or a restore
 //
 // An election after an inquiry (inquiry.go) leaves a gap in the leader epochs (stateWriter.gap), in case
