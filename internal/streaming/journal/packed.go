@@ -13,8 +13,8 @@ import (
 )
 
 // Among many brokers, few partitions share a decision, and a record has room for only 200. So the record of a larger wave
-// has its changes compressed, in the field "packed". Its other fields have an excerpt, with which 0.1.0 knows that it lacks
-// the rest. A wave that is still too large takes several records.
+// has its changes compressed, in the field "packed". Its other fields have an excerpt for 0.1.0, which counts what it
+// lacks. A wave that is still too large takes several records.
 
 const (
 	excerptBytesMax = 2 << 10

@@ -69,6 +69,19 @@ func TestALargeWaveKeepsItsAnswers(t *testing.T) {
 	}
 }
 
+func TestAnExcerptCountsEachOutcome(t *testing.T) {
+	var elections []Election
+	for i := range 3000 {
+		elections = append(elections, election(fmt.Sprint("a-long-name-", i), 0, 1, cluster.BrokerID(2+i%5), Died, InSync, 0))
+	}
+	whole := wave(1, 0, elections...)
+	var record waveRecord
+	must.NoError(t, json.Unmarshal(whole.Encode(), &record))
+	if record.Packed == nil || record.Omitted != 0 || len(record.Changes) != 5 || record.Changes[4].Count != 600 {
+		t.Errorf("0.1.0 reads %+v", record.Wave)
+	}
+}
+
 // Do not change the sample: clusters have stored this format.
 func TestStoredPackedWaveOpens(t *testing.T) {
 	const sample = `{"version":1,"seq":3,"at":"2026-01-02T03:04:05Z","controller":2,"controller_epoch":4,"changes":null,"omitted":2,` +

@@ -200,28 +200,26 @@ func (w *Wave) Encode() []byte {
 	return mustMarshal(w.excerpt(WaveBytesMax))
 }
 
-// excerpt leaves out names of partitions, and then whole changes. The counts stay correct.
+// excerpt has the wave's summary, with the first topic of each change. It leaves out the changes that do not fit. The counts
+// stay correct.
 func (w *Wave) excerpt(bytesMax int) Wave {
 	kept := *w
 	kept.Version, kept.Changes = version, nil
 	room := bytesMax - len(mustMarshal(&kept)) - len(`,"omitted":2147483647`)
-	for i := range w.Changes {
-		change := w.Changes[i]
-		change.Partitions = nil
-		room -= len(mustMarshal(&change)) + len(`,"partitions":{},`)
-		if room < 0 {
+	for _, change := range w.Summary() {
+		if topics := sortedKeys(change.Partitions); len(topics) > 1 {
+			change.Partitions = map[string]Spans{topics[0]: change.Partitions[topics[0]]}
+		}
+		size := len(mustMarshal(&change)) + len(",")
+		if size > room {
+			change.Partitions = nil
+			size = len(mustMarshal(&change)) + len(",")
+		}
+		if size > room {
 			kept.Omitted += change.Count
-			room = 0
 			continue
 		}
-		change.Partitions = map[string]Spans{}
-		for _, topic := range sortedKeys(w.Changes[i].Partitions) {
-			spans := w.Changes[i].Partitions[topic]
-			if size := len(mustMarshal(map[string]Spans{topic: spans})); size <= room {
-				change.Partitions[topic] = spans
-				room -= size
-			}
-		}
+		room -= size
 		kept.Changes = append(kept.Changes, change)
 	}
 	return kept
