@@ -100,6 +100,9 @@ func (b *Broker) rehearseClients(ctx context.Context) []error {
 	errs := []error{b.zk.StoreInitialUsers(ctx), b.reencryptPasswords(ctx), b.announceCordon(ctx, true), b.zk.CheckQuotas(ctx)}
 	if b.config.ACLs {
 		_, err := zkmode.NewAuthorizer(ctx, b.zk)
+		if errors.Is(err, registry.ErrNoNode) { // it lacks the parent of the notifications, and has not got to the lists
+			_, err = b.registry.ACLs(ctx)
+		}
 		errs = append(errs, err)
 	}
 	if b.config.DelegationTokens.SecretKey != "" {
