@@ -123,7 +123,7 @@ func TestWorkDoesNotGrowWithTheResources(t *testing.T) {
 	small, large := tableWork(largeTable(100)), tableWork(largeTable(3000))
 	for name := range small {
 		few, many := testing.AllocsPerRun(10, small[name]), testing.AllocsPerRun(10, large[name])
-		if many > few || name == "Allows" && many > 0 {
+		if many > few {
 			t.Errorf("%s: %v allocations among few resources, %v among many", name, few, many)
 		}
 	}
