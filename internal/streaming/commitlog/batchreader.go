@@ -122,9 +122,16 @@ func (r *batchReader) verify(header record.Batch, position, size int64) error {
 	stated := header.CRC()
 	computed, err := r.checksum(castagnoli, position+crcFrom, size-crcFrom)
 	if err == nil && computed != stated {
-		return r.corrupt(position, fmt.Errorf("computed checksum %#x, but the header has %#x", computed, stated))
+		return r.corrupt(position, checksumError{computed, stated})
 	}
 	return err
+}
+
+// A checksumError makes its text only on demand: a scan can meet one at each batch, and keeps few.
+type checksumError struct{ computed, stated uint32 }
+
+func (e checksumError) Error() string {
+	return fmt.Sprintf("computed checksum %#x, but the header has %#x", e.computed, e.stated)
 }
 
 // isCutWithin reports whether a batch that reaches beyond end has lost its rest. Otherwise its header is wrong: no
