@@ -179,7 +179,11 @@ func (c *checker) afterStep(b *broker) {
 		c.w.sites.afterStep(b)
 		return
 	}
+	large := c.w.config.brokers >= brokersPerScale // there, a look for logs that nobody assigned takes a third of a run
 	for _, p := range c.parts {
+		if large && p.mirrors[b.id] == nil && !slices.Contains(p.replicas, b.id) {
+			continue
+		}
 		log := p.logOf(b)
 		if log == nil {
 			if m := p.mirrors[b.id]; m != nil && len(m.entries) > 0 && !b.offline(p.tp) {

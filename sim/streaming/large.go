@@ -9,12 +9,14 @@ import (
 	"understudy/sim/engine"
 )
 
+const brokersPerScale = 25
+
 // Large checks the same times as Guarantees, with 25 brokers for each unit of the scale. Each run has the controller's
 // kill, a dead zone, a cut between two zones, and a rolling restart.
 var Large = engine.World{
 	Name: "large",
 	Draw: func(uint64, float64) []engine.Action { return []engine.Action{} },
-	Live: func(r *engine.Run) { newSite(r, int(25*r.Scale)).liveLarge() },
+	Live: func(r *engine.Run) { newSite(r, int(brokersPerScale*r.Scale)).liveLarge() },
 }
 
 func (s *site) liveLarge() {
@@ -72,15 +74,23 @@ func (s *site) cutZones() {
 	clear(s.network.cut)
 }
 
-// restartInTurn stops each broker when the one before it is in sync again.
+// restartInTurn stops a few brokers at a time, as operators of large clusters do, once those before them are in sync again.
 func (s *site) restartInTurn() {
-	for _, b := range s.brokers {
-		promised := s.promised(func(id cluster.BrokerID) bool { return id != b.id })
-		incarnation := b.incarnation
-		b.stop(3)
-		s.expect(promised, s.stalledAfter(silenceBound), fmt.Sprint("the stop of broker ", b.id))
-		if b.incarnation == incarnation {
-			s.Fail("writes-pause", "broker %d does not stop within a second", b.id)
+	for turn := range min(brokersPerScale, len(s.brokers)) {
+		stops := func(id cluster.BrokerID) bool { return int(id-1)%brokersPerScale == turn }
+		promised := s.promised(func(id cluster.BrokerID) bool { return !stops(id) })
+		incarnations := map[*broker]int{}
+		for _, b := range s.brokers {
+			if stops(b.id) {
+				incarnations[b] = b.incarnation
+				b.stop(3)
+			}
+		}
+		s.expect(promised, s.stalledAfter(silenceBound), fmt.Sprint("turn ", turn, " of a rolling restart"))
+		for _, b := range s.brokers {
+			if stops(b.id) && b.incarnation == incarnations[b] {
+				s.Fail("writes-pause", "broker %d does not stop within a second", b.id)
+			}
 		}
 		s.awaitFullISRs(returnBound)
 	}
