@@ -55,7 +55,7 @@ var (
 
 	MovedAway = waits("moved-away", noneKeptRunning, func(a *assessment) bool { return len(a.movedTo()) > 0 },
 		"the partition has moved since the backup of ZooKeeper")
-	// After a restore, the broker to which the partition had moved needs the time to register.
+	// A lost folder can also be that of a partition that has moved since a restored backup. Its new broker needs time to register.
 	FolderLost = waits("folder-lost", noneKeptRunning, (*assessment).awaitsStray,
 		"an in-sync replica is back without its folder, which another broker may have")
 
