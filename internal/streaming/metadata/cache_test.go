@@ -108,6 +108,14 @@ func compare(t *testing.T, image *Image, twin map[partitionKey]int32) {
 	if got, want := maps.Collect(image.Hosts()), sharesIn(image); !maps.Equal(got, want) {
 		t.Fatalf("shares %v, want %v", got, want)
 	}
+	var recounted Leadership
+	for key := range twin {
+		p, _ := image.Partition(cluster.TopicPartition{Topic: key.topic, Partition: key.partition})
+		recounted.count(key.topic, key.partition, &p, 1)
+	}
+	if image.Leadership() != recounted {
+		t.Fatalf("leadership %+v, want %+v", image.Leadership(), recounted)
+	}
 	seen := 0
 	for topic := range image.Topics() {
 		if !topics[topic.Name] {
@@ -138,6 +146,31 @@ func sharesIn(image *Image) map[cluster.BrokerID]Share {
 		}
 	}
 	return shares
+}
+
+func TestLeadership(t *testing.T) {
+	of := func(topic string, states ...kmsg.UpdateMetadataRequestTopicPartition) Leadership {
+		for i := range states {
+			states[i].Replicas = []int32{1, 2}
+		}
+		return New().ApplyUpdateMetadata(update(1, []int32{1, 2}, topicState(topic, 7, states...))).Image.Leadership()
+	}
+	if l := of("t", partitionState(0, 1, 0), partitionState(1, 2, 0), partitionState(2, -1, 0)); l.Leaderless != 1 || l.Displaced != 2 {
+		t.Errorf("%+v", l)
+	}
+	digests := map[uint64]bool{}
+	for i, l := range []Leadership{
+		of("t", partitionState(0, 1, 0), partitionState(1, 2, 1)),
+		of("u", partitionState(0, 1, 0), partitionState(1, 2, 1)),
+		of("t", partitionState(0, 2, 0), partitionState(1, 1, 1)),
+		of("t", partitionState(0, 1, 1), partitionState(1, 2, 0)),
+		of("t", partitionState(0, 2, 1), partitionState(1, 1, 0)),
+		of("t", partitionState(0, 1, 0)),
+	} {
+		if digests[l.Digest] = true; len(digests) <= i {
+			t.Errorf("image %d has the digest of an earlier one", i)
+		}
+	}
 }
 
 func TestArrivals(t *testing.T) {

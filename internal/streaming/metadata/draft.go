@@ -103,19 +103,21 @@ func (d *draft) set(name string, partition int32, state *Partition) {
 		d.image.partitionCount++
 		d.image.topicsVersion++
 	}
-	d.recount(old, state)
+	d.recount(topic, partition, state)
 	topic.Partitions[partition] = state
 	topic.inSync.add(state.ISR)
 	d.image.shards[nameShard(name)].inSync.add(state.ISR)
 }
 
-// recount changes the brokers' shares when one state replaces another. Either may be nil.
-func (d *draft) recount(old, next *Partition) {
+// recount changes the sums of the image before a partition gets its next state. That or the present one may be nil.
+func (d *draft) recount(topic *Topic, partition int32, next *Partition) {
+	old := topic.Partitions[partition]
 	sameReplicas := old != nil && next != nil && slices.Equal(old.Replicas, next.Replicas) && slices.Equal(old.Offline, next.Offline)
 	count := func(p *Partition, sign int) {
 		if p == nil {
 			return
 		}
+		d.image.leadership.count(topic.Name, partition, p, sign)
 		d.addShare(p.Leader, Share{Leads: sign})
 		for i := 0; i < len(p.Replicas) && !sameReplicas; i++ {
 			share := Share{Replicas: sign}
@@ -203,7 +205,7 @@ func (d *draft) unset(topic *Topic, partition int32) {
 	if topic.Partitions[partition] == nil {
 		return
 	}
-	d.recount(topic.Partitions[partition], nil)
+	d.recount(topic, partition, nil)
 	topic.Partitions[partition] = nil
 	d.image.partitionCount--
 }

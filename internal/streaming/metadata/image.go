@@ -36,6 +36,7 @@ type Image struct {
 	topicCount      int
 	partitionCount  int
 	topicsVersion   uint64
+	leadership      Leadership
 	shares          map[cluster.BrokerID]Share // none is zero
 	arrived         map[cluster.BrokerID]int   // of the live brokers: see Arrival
 	// completeSince is the epoch of the last controller that has announced everything, or
