@@ -1,7 +1,6 @@
 package group
 
 import (
-	"slices"
 	"time"
 
 	"understudy/internal/streaming/cluster"
@@ -43,7 +42,7 @@ func (c *Coordinator) TopicsChanged(topics Topics, removed []cluster.TopicPartit
 				offset, _ := g.Offsets().Get(tp)
 				return offset.TopicID.IsZero() && topics.Deleted(tp)
 			}
-			if slices.ContainsFunc(g.Offsets().Recorded(), isDeleted) { // an empty group may stay
+			if len(g.Offsets().RecordedAmong(isDeleted)) > 0 { // an empty group may stay
 				g.PartitionsDeleted(isDeleted, now, out)
 			}
 		})

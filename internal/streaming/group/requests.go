@@ -245,6 +245,13 @@ func (c *Coordinator) List() (list []Listed, code *kerr.Error) {
 	return list, code
 }
 
+// CountByState counts the groups that List returns.
+func (c *Coordinator) CountByState() map[string]int64 {
+	counts := map[string]int64{}
+	_ = c.View(func(g *Group) { counts[g.listed().State]++ }) // groups that are still being loaded do not count
+	return counts
+}
+
 // Describe handles DescribeGroups for one group; one that does not exist is Dead.
 func (c *Coordinator) Describe(group string) (classic.Description, *kerr.Error) {
 	description := classic.Description{State: classic.Dead}

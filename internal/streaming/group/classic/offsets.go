@@ -1,7 +1,6 @@
 package classic
 
 import (
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -126,7 +125,7 @@ func (g *Group) PartitionsDeleted(deleted func(TopicPartition) bool, now time.Ti
 	if g.state == Dead {
 		return
 	}
-	g.end(slices.DeleteFunc(g.offsets.Recorded(), func(tp TopicPartition) bool { return !deleted(tp) }), now, out)
+	g.end(g.offsets.RecordedAmong(deleted), now, out)
 }
 
 // end deletes offsets, and the group itself if it has neither offsets nor members then. As in

@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -120,7 +119,7 @@ func (g *Group) PartitionsDeleted(deleted func(cluster.TopicPartition) bool, _ t
 	if g.dead {
 		return
 	}
-	g.end(slices.DeleteFunc(g.offsets.Recorded(), func(tp cluster.TopicPartition) bool { return !deleted(tp) }), out)
+	g.end(g.offsets.RecordedAmong(deleted), out)
 }
 
 // end deletes offsets, and the group itself if it has neither offsets nor members then.

@@ -158,12 +158,27 @@ func (t *Table) Outlived(now time.Time, retention time.Duration, emptySince time
 // Recorded returns the partitions of which the log may have an offset, in order: committed, being
 // written, or in an open transaction.
 func (t *Table) Recorded() []cluster.TopicPartition {
-	recorded := slices.AppendSeq(slices.Collect(maps.Keys(t.committed)), maps.Keys(t.inFlight))
+	return t.RecordedAmong(func(cluster.TopicPartition) bool { return true })
+}
+
+// RecordedAmong is Recorded for some partitions. It allocates nothing for a group without them: the deletion of a topic
+// asks all groups.
+func (t *Table) RecordedAmong(wanted func(cluster.TopicPartition) bool) []cluster.TopicPartition {
+	recorded := appendWanted(appendWanted(nil, t.committed, wanted), t.inFlight, wanted)
 	for _, offsets := range t.open { // any order: sorted below
-		recorded = slices.AppendSeq(recorded, maps.Keys(offsets))
+		recorded = appendWanted(recorded, offsets, wanted)
 	}
 	slices.SortFunc(recorded, cluster.TopicPartition.Compare)
 	return slices.Compact(recorded)
+}
+
+func appendWanted[V any](list []cluster.TopicPartition, from map[cluster.TopicPartition]V, wanted func(cluster.TopicPartition) bool) []cluster.TopicPartition {
+	for tp := range from { // any order: the caller sorts
+		if wanted(tp) {
+			list = append(list, tp)
+		}
+	}
+	return list
 }
 
 // Unstable reports whether a transaction that has not ended may change the partition's offset.

@@ -2,6 +2,7 @@ package offsets
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -105,5 +106,20 @@ func TestEpochsOfASourceAreDropped(t *testing.T) {
 		if got, _ := table.Get(tp); [2]int64{got.Offset, int64(got.LeaderEpoch)} != want {
 			t.Errorf("%v: %+v, want %v", tp, got, want)
 		}
+	}
+}
+
+func TestTheDeletionOfAnotherTopicAllocatesNothing(t *testing.T) {
+	table := New("g")
+	table.Put(tp1, at(1))
+	table.PutOpen(7, tp0, at(2))
+	of := func(topic string) func(cluster.TopicPartition) bool {
+		return func(tp cluster.TopicPartition) bool { return tp.Topic == topic }
+	}
+	if found := table.RecordedAmong(of("t")); !slices.Equal(found, []cluster.TopicPartition{tp0, tp1}) {
+		t.Errorf("recorded: %v", found)
+	}
+	if found := table.RecordedAmong(of("other")); cap(found) > 0 {
+		t.Errorf("room for %d partitions", cap(found))
 	}
 }
