@@ -25,14 +25,20 @@ func Monitoring(kafka, zookeeper Monitored) map[string]http.Handler {
 		server    Monitored
 		quantiles []string
 	}{{"kafka", kafka, metric.KafkaQuantiles}, {"zookeeper", zookeeper, metric.ZooKeeperQuantiles}}
+	details := map[string]func(Monitored) []metric.Metric{"": Monitored.Metrics, "full": Monitored.Metrics, "low": briefMetrics}
 	return map[string]http.Handler{
 		// Dashboards expect brokers and members as different jobs: ?set= selects one.
 		"GET /metrics": http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			read, known := details[r.URL.Query().Get("detail")]
+			if !known {
+				http.Error(w, "detail must be full or low", http.StatusBadRequest)
+				return
+			}
 			w.Header().Set("Content-Type", metric.ContentType)
 			wanted := r.URL.Query().Get("set")
 			for _, s := range servers {
 				if s.server != nil && (wanted == "" || wanted == s.set) {
-					_ = metric.WritePrometheus(w, s.server.Metrics(), s.quantiles) // the reader may be gone
+					_ = metric.WritePrometheus(w, read(s.server), s.quantiles) // the reader may be gone
 				}
 			}
 			build := metric.Metric{Name: "understudy_build_info", Value: 1, Labels: []metric.Label{{Name: "version", Value: release.Version}}}
@@ -45,6 +51,14 @@ func Monitoring(kafka, zookeeper Monitored) map[string]http.Handler {
 		"GET /health/serving": health("serving", serving, kafka, zookeeper),
 		"GET /health/ready":   health("ready", Monitored.Ready, kafka, zookeeper),
 	}
+}
+
+// briefMetrics leaves out the series for each group and partition. Only brokers have those.
+func briefMetrics(server Monitored) []metric.Metric {
+	if broker, is := server.(interface{ BriefMetrics() []metric.Metric }); is {
+		return broker.BriefMetrics()
+	}
+	return server.Metrics()
 }
 
 // serving reports whether a server takes clients. Only brokers do that without being ready.

@@ -9,12 +9,16 @@ import (
 	"testing"
 
 	"understudy/internal/checks/must"
+	"understudy/internal/platform/metric"
 )
 
 type lagging struct{ Monitored }
 
 func (lagging) Ready() (bool, string)   { return false, "behind" }
 func (lagging) Serving() (bool, string) { return true, "" }
+
+func (lagging) Metrics() []metric.Metric      { return []metric.Metric{{Name: "of_each"}} }
+func (lagging) BriefMetrics() []metric.Metric { return []metric.Metric{{Name: "of_all"}} }
 
 func monitor(t *testing.T) *Server {
 	server, err := Start(Config{Address: "127.0.0.1:0", Routes: Monitoring(lagging{}, nil), Logger: slog.New(slog.DiscardHandler)})
@@ -28,6 +32,18 @@ func TestServingIsNotReady(t *testing.T) {
 	for path, want := range map[string]int{"serving": http.StatusOK, "ready": http.StatusServiceUnavailable} {
 		if status, body := get(t, server.URL()+"health/"+path, "localhost"); status != want {
 			t.Errorf("%s: %d %s", path, status, body)
+		}
+	}
+}
+
+func TestDetailOfMetrics(t *testing.T) {
+	server := monitor(t)
+	for query, want := range map[string]string{
+		"": "of_each 0", "?detail=full": "of_each 0", "?detail=low": "of_all 0", "?set=kafka&detail=low": "of_all 0", "?detail=lwo": "must be full or low",
+	} {
+		status, body := get(t, server.URL()+"metrics"+query, "localhost")
+		if !strings.Contains(body, want) || (status == http.StatusOK) != strings.HasPrefix(want, "of_") {
+			t.Errorf("%s: %d %s", query, status, body)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func (b *Broker) startBalancing() {
 	b.background.Loop((&cruisecontrol.Reporter{
 		CruiseControl: *b.config.CruiseControl, Broker: b.id, Metadata: b.metadata, Peers: b.outside.Network, Logger: b.logger,
 		Metrics: func() []metric.Metric {
-			return slices.Concat(b.handlers.Metrics(), b.server.Metrics(), b.logs.Metrics(), b.partitionMetrics(), metric.Process())
+			return slices.Concat(b.handlers.Metrics(), b.server.Metrics(), b.logs.Metrics(), b.partitionMetrics(true), metric.Process())
 		},
 	}).Run)
 }

@@ -54,6 +54,7 @@ type brokerReport struct {
 func (r *clusterReport) collect() []metric.Metric {
 	image := r.metadata.Image()
 	parts := make([]brokerReport, len(image.Brokers()))
+	led := partitionsByLeader(image)
 	var asking sync.WaitGroup
 	for i, broker := range image.Brokers() {
 		timeout := collectTimeout
@@ -64,14 +65,15 @@ func (r *clusterReport) collect() []metric.Metric {
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			var err error
-			if parts[i], err = r.ask(ctx, image, broker.ID); err != nil {
+			if parts[i], err = r.ask(ctx, broker.ID, led[broker.ID]); err != nil {
 				r.logger.Warn("metrics of topics and groups are incomplete", "broker", broker.ID, "error", err)
 			}
 		})
 	}
 	asking.Wait()
 
-	list := append(brokerMetrics(image, r.config.InterBrokerListener), topicMetrics(image)...)
+	const seriesOfPartition = 9 // if one group reads it; a list of this size is slow to grow
+	list := appendTopicMetrics(make([]metric.Metric, 0, seriesOfPartition*image.PartitionCount()+4*image.TopicCount()), image)
 	newest := map[cluster.TopicPartition]int64{}
 	for i := range parts {
 		for tp, offset := range parts[i].newest {
@@ -94,12 +96,12 @@ func (r *clusterReport) collect() []metric.Metric {
 }
 
 // ask collects a broker's part. If the broker fails, the result has what it answered before.
-func (r *clusterReport) ask(ctx context.Context, image *metadata.Image, id cluster.BrokerID) (p brokerReport, err error) {
+func (r *clusterReport) ask(ctx context.Context, id cluster.BrokerID, leads []cluster.TopicPartition) (p brokerReport, err error) {
 	const oldest, newest = -2, -1 // timestamps with a special meaning
-	if p.newest, err = r.offsets(ctx, image, id, newest); err != nil {
+	if p.newest, err = r.offsets(ctx, id, leads, newest); err != nil {
 		return p, err
 	}
-	if p.oldest, err = r.offsets(ctx, image, id, oldest); err != nil {
+	if p.oldest, err = r.offsets(ctx, id, leads, oldest); err != nil {
 		return p, err
 	}
 	groups, err := r.send(ctx, id, kmsg.NewPtrListGroupsRequest())
@@ -156,24 +158,32 @@ func (r *clusterReport) send(ctx context.Context, id cluster.BrokerID, request k
 	return r.peers.Ask(ctx, id, request)
 }
 
+// partitionsByLeader keeps the partitions of a topic together.
+func partitionsByLeader(image *metadata.Image) map[cluster.BrokerID][]cluster.TopicPartition {
+	led := map[cluster.BrokerID][]cluster.TopicPartition{}
+	for topic := range image.Topics() {
+		for number, p := range topic.Partitions {
+			if p != nil {
+				led[p.Leader] = append(led[p.Leader], cluster.TopicPartition{Topic: topic.Name, Partition: int32(number)})
+			}
+		}
+	}
+	return led
+}
+
 // offsets asks for an offset of each partition that the broker leads.
 func (r *clusterReport) offsets(
-	ctx context.Context, image *metadata.Image, leader cluster.BrokerID, timestamp int64,
+	ctx context.Context, leader cluster.BrokerID, leads []cluster.TopicPartition, timestamp int64,
 ) (map[cluster.TopicPartition]int64, error) {
 	request := kmsg.NewPtrListOffsetsRequest()
 	request.ReplicaID = int32(cluster.NoBroker) // a consumer
-	for topic := range image.Topics() {
-		asked := kmsg.ListOffsetsRequestTopic{Topic: topic.Name}
-		for number, p := range topic.Partitions {
-			if p != nil && p.Leader == leader {
-				partition := kmsg.NewListOffsetsRequestTopicPartition()
-				partition.Partition, partition.Timestamp = int32(number), timestamp
-				asked.Partitions = append(asked.Partitions, partition)
-			}
+	for i, tp := range leads {
+		if i == 0 || leads[i-1].Topic != tp.Topic {
+			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: tp.Topic})
 		}
-		if len(asked.Partitions) > 0 {
-			request.Topics = append(request.Topics, asked)
-		}
+		asked, partition := &request.Topics[len(request.Topics)-1], kmsg.NewListOffsetsRequestTopicPartition()
+		partition.Partition, partition.Timestamp = tp.Partition, timestamp
+		asked.Partitions = append(asked.Partitions, partition)
 	}
 	if len(request.Topics) == 0 {
 		return nil, nil
@@ -207,7 +217,7 @@ func brokerMetrics(image *metadata.Image, listener string) []metric.Metric {
 	return list
 }
 
-func topicMetrics(image *metadata.Image) (list []metric.Metric) {
+func appendTopicMetrics(list []metric.Metric, image *metadata.Image) []metric.Metric {
 	for topic := range image.Topics() {
 		list = append(list, gauge("kafka_topic_partitions", int64(len(topic.Partitions)), metric.Label{Name: "topic", Value: topic.Name}))
 		for number, p := range topic.Partitions {
@@ -215,15 +225,12 @@ func topicMetrics(image *metadata.Image) (list []metric.Metric) {
 				continue
 			}
 			labels := partitionLabels(cluster.TopicPartition{Topic: topic.Name, Partition: int32(number)})
-			for name, value := range map[string]int64{
-				"leader":                     int64(p.Leader),
-				"leader_is_preferred":        oneIf(len(p.Replicas) > 0 && p.Leader == p.Replicas[0]),
-				"replicas":                   int64(len(p.Replicas)),
-				"in_sync_replica":            int64(len(p.ISR)),
-				"under_replicated_partition": oneIf(len(p.ISR) < len(p.Replicas)),
-			} {
-				list = append(list, gauge("kafka_topic_partition_"+name, value, labels...))
-			}
+			list = append(list,
+				gauge("kafka_topic_partition_leader", int64(p.Leader), labels...),
+				gauge("kafka_topic_partition_leader_is_preferred", oneIf(len(p.Replicas) > 0 && p.Leader == p.Replicas[0]), labels...),
+				gauge("kafka_topic_partition_replicas", int64(len(p.Replicas)), labels...),
+				gauge("kafka_topic_partition_in_sync_replica", int64(len(p.ISR)), labels...),
+				gauge("kafka_topic_partition_under_replicated_partition", oneIf(len(p.ISR) < len(p.Replicas)), labels...))
 		}
 	}
 	return list

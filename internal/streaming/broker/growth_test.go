@@ -8,11 +8,13 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/refusal"
@@ -199,5 +201,38 @@ func TestQuotasAreDescribedByTheirNames(t *testing.T) {
 				t.Errorf("filter %d among %d: %d entries and error %d, for %d requests and names", i, size, len(described.Entries), described.ErrorCode, cost)
 			}
 		}
+	}
+}
+
+// It is not parallel, because it counts the allocations of the process.
+func TestBriefMetricsDoNotGrow(t *testing.T) {
+	c := newTestCluster(t, 1, nil)
+	c.createTopic("own", 1, 1, nil)
+	b, offsets := c.brokers[1], kadm.Offsets{}
+	offsets.AddOffset("own", 0, 0, -1)
+	client := kadm.NewClient(c.client())
+	var series, allocations []int
+	for _, size := range growthSizes {
+		for i := range size {
+			must.NoError(t, client.CommitAllOffsets(t.Context(), fmt.Sprint("group-", i), offsets))
+		}
+		c.createTopic(fmt.Sprint("of-", size), int32(size/10), 1, nil)
+		values, count := map[string]float64{}, 0
+		for _, m := range b.BriefMetrics() {
+			if values[m.Name] = m.Value; !strings.HasPrefix(m.Name, "kafka_network_") { // those depend on the requests so far
+				count++
+			}
+			if slices.ContainsFunc(m.Labels, func(l metric.Label) bool { return l.Name == "partition" || l.Name == "consumergroup" }) {
+				t.Fatalf("there is %s%v", m.Name, m.Labels)
+			}
+		}
+		if values["kafka_coordinator_group_groupmetadatamanager_numgroupsempty"] != float64(size) || values["kafka_brokers"] != 1 ||
+			values["kafka_controller_kafkacontroller_globalpartitioncount"] != float64(b.metadata.Image().PartitionCount()) {
+			t.Errorf("among %d: %v", size, values)
+		}
+		series, allocations = append(series, count), append(allocations, int(testing.AllocsPerRun(20, func() { b.groupMetrics(); b.clusterMetrics() })))
+	}
+	if series[1] != series[0] || allocations[1] > allocations[0]+growthSizes[1]/2 || !b.report.mu.made.IsZero() {
+		t.Errorf("%v series and %v allocations among %v; the brokers were asked at %v", series, allocations, growthSizes, b.report.mu.made)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/admission"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
 )
 
 // A broker's metrics have the names that the JMX exporter gives to Apache Kafka's, because
@@ -32,14 +33,24 @@ func oneIf(yes bool) int64 {
 
 // Metrics returns the broker's current metrics. It may be called once Start has returned.
 func (b *Broker) Metrics() []metric.Metric {
-	list := slices.Concat(b.handlers.Metrics(), b.server.Metrics(), b.controller.Metrics(), b.logs.Metrics(),
-		b.partitionMetrics(), b.isrMetrics(), b.clusterMetrics(), b.groupMetrics(), b.stateMetrics(), b.witnessMetrics(), b.serviceAddressMetrics(),
-		b.admissionMetrics(),
-		b.tier.Metrics(), b.standby.Metrics())
+	list := append(b.summedMetrics(), b.partitionMetrics(true)...)
 	if b.speaksForCluster() {
 		list = append(list, b.report.read()...)
 	}
 	return list
+}
+
+// BriefMetrics is Metrics without the series for each group and partition, and for the topics of other brokers. It asks
+// no other broker, and only counts this broker's own replicas and groups.
+func (b *Broker) BriefMetrics() []metric.Metric {
+	return append(b.summedMetrics(), b.partitionMetrics(false)...)
+}
+
+func (b *Broker) summedMetrics() []metric.Metric {
+	return slices.Concat(b.handlers.Metrics(), b.server.Metrics(), b.controller.Metrics(), b.logs.Metrics(),
+		b.isrMetrics(), b.clusterMetrics(), b.groupMetrics(), b.stateMetrics(), b.witnessMetrics(), b.serviceAddressMetrics(),
+		b.admissionMetrics(),
+		b.tier.Metrics(), b.standby.Metrics())
 }
 
 // Kafka's numbers for the state of a broker.
@@ -59,8 +70,8 @@ func (b *Broker) stateMetrics() []metric.Metric {
 	}
 }
 
-// partitionMetrics returns the metrics of the partitions that this broker hosts.
-func (b *Broker) partitionMetrics() []metric.Metric {
+// partitionMetrics returns the metrics of the partitions that this broker hosts: their sums, and those of each if wanted.
+func (b *Broker) partitionMetrics(ofEach bool) []metric.Metric {
 	var list []metric.Metric
 	var count, leading, under, underMinimum int64
 	for _, log := range b.logs.All() {
@@ -69,11 +80,6 @@ func (b *Broker) partitionMetrics() []metric.Metric {
 			continue
 		}
 		count++
-		labels := partitionLabels(p.TP)
-		add := func(name string, value int64) { list = append(list, gauge(name, value, labels...)) }
-		add("kafka_log_log_size", log.Size())
-		add("kafka_log_log_logstartoffset", int64(p.LogStart))
-		add("kafka_log_log_logendoffset", int64(p.LogEnd))
 		minimum := int(log.Config().MinInsyncReplicas)
 		replicas, inSync := 0, 0
 		if p.IsLeader {
@@ -82,6 +88,14 @@ func (b *Broker) partitionMetrics() []metric.Metric {
 		}
 		under += oneIf(inSync < replicas)
 		underMinimum += oneIf(p.IsLeader && inSync < minimum)
+		if !ofEach {
+			continue
+		}
+		labels := partitionLabels(p.TP)
+		add := func(name string, value int64) { list = append(list, gauge(name, value, labels...)) }
+		add("kafka_log_log_size", log.Size())
+		add("kafka_log_log_logstartoffset", int64(p.LogStart))
+		add("kafka_log_log_logendoffset", int64(p.LogEnd))
 		add("kafka_cluster_partition_replicascount", int64(replicas))
 		add("kafka_cluster_partition_insyncreplicascount", int64(inSync))
 		add("kafka_cluster_partition_underreplicated", oneIf(inSync < replicas))
@@ -120,28 +134,19 @@ func (b *Broker) admissionMetrics() (list []metric.Metric) {
 // clusterMetrics returns the metrics of the cluster. Only the controller knows them. Other brokers
 // report zeros, so that the sum over all brokers is right.
 func (b *Broker) clusterMetrics() []metric.Metric {
-	var topics, partitions, offline, imbalance int64
-	active := b.speaksForCluster()
+	image, active := &metadata.Image{}, b.speaksForCluster()
+	var list []metric.Metric
 	if active {
-		for topic := range b.metadata.Image().Topics() {
-			topics++
-			for _, p := range topic.Partitions {
-				if p == nil {
-					continue
-				}
-				partitions++
-				offline += oneIf(p.Leader == cluster.NoBroker)
-				imbalance += oneIf(len(p.Replicas) > 0 && p.Leader != p.Replicas[0])
-			}
-		}
+		image = b.metadata.Image()
+		list = brokerMetrics(image, b.config.InterBrokerListener)
 	}
-	return []metric.Metric{
+	return append(list,
 		gauge("kafka_controller_kafkacontroller_activecontrollercount", oneIf(active)),
-		gauge("kafka_controller_kafkacontroller_globaltopiccount", topics),
-		gauge("kafka_controller_kafkacontroller_globalpartitioncount", partitions),
-		gauge("kafka_controller_kafkacontroller_offlinepartitionscount", offline),
-		gauge("kafka_controller_kafkacontroller_preferredreplicaimbalancecount", imbalance),
-	}
+		gauge("kafka_controller_kafkacontroller_globaltopiccount", int64(image.TopicCount())),
+		gauge("kafka_controller_kafkacontroller_globalpartitioncount", int64(image.PartitionCount())),
+		gauge("kafka_controller_kafkacontroller_offlinepartitionscount", int64(image.Leadership().Leaderless)),
+		gauge("kafka_controller_kafkacontroller_preferredreplicaimbalancecount", int64(image.Leadership().Displaced)),
+	)
 }
 
 // speaksForCluster reports whether this broker is the controller. One that is cut off does not learn of its successor.
@@ -152,12 +157,12 @@ func (b *Broker) speaksForCluster() bool {
 // groupMetrics counts the consumer groups that this broker coordinates, by state.
 func (b *Broker) groupMetrics() []metric.Metric {
 	const prefix = "kafka_coordinator_group_groupmetadatamanager_numgroups"
-	groups, _ := b.groups.List() // without those that are still being loaded
 	states := map[string]int64{"stable": 0, "empty": 0, "dead": 0, "preparingrebalance": 0, "completingrebalance": 0, "assigning": 0, "reconciling": 0}
-	for i := range groups {
-		states[strings.ToLower(groups[i].State)]++
+	var all int64
+	for state, count := range b.groups.CountByState() {
+		states[strings.ToLower(state)], all = count, all+count
 	}
-	list := []metric.Metric{gauge(prefix, int64(len(groups)))}
+	list := []metric.Metric{gauge(prefix, all)}
 	for state, count := range states {
 		list = append(list, gauge(prefix+state, count))
 	}
