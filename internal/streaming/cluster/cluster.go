@@ -89,6 +89,10 @@ const UnknownTopicIDTag = 10004
 // StoppedTopicIDTag is a tagged field of a topic in the StopReplica requests of understudy's controllers: its id.
 const StoppedTopicIDTag = 10005
 
+// DigestTag is a tagged field of Metadata. In a request it has no value. In the response to a user who may describe the
+// cluster, it has a digest of the leaders and leader epochs of all partitions. Only its equality has a meaning.
+const DigestTag = 10060
+
 // PartitionEpoch is the data version of the partition's state znode: it grows with every
 // change of leader or ISR.
 type PartitionEpoch int32

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,8 +19,6 @@ const (
 	controllerWait = time.Second
 	// sourceTTL is how long a client keeps the broker that it has chosen for metadata.
 	sourceTTL = 3 * time.Second
-	// lagMax is how long a broker may take to learn of a change.
-	lagMax = 2 * time.Second
 )
 
 // source is the broker from which a client takes metadata.
@@ -97,17 +94,20 @@ func askController(ctx context.Context, client *Client, id int32, topics []kmsg.
 func askLater(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTopic, ids ...int32) <-chan *kmsg.MetadataResponse {
 	answers := make(chan *kmsg.MetadataResponse, len(ids))
 	for _, id := range ids {
-		go func() {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), BrokerTimeout)
-			defer cancel()
-			response, err := metadataRequest(topics).RequestWith(ctx, client.Requests.Broker(int(id)))
-			if err != nil {
-				response = nil
-			}
-			answers <- response
-		}()
+		go func() { answers <- askOne(ctx, client, metadataRequest(topics), id) }()
 	}
 	return answers
+}
+
+// askOne returns nil without an answer.
+func askOne(ctx context.Context, client *Client, request *kmsg.MetadataRequest, id int32) *kmsg.MetadataResponse {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), BrokerTimeout)
+	defer cancel()
+	response, err := request.RequestWith(ctx, client.Requests.Broker(int(id)))
+	if err != nil {
+		return nil
+	}
+	return response
 }
 
 // agreedController returns the controller that most brokers name. A former one that is cut off still names itself.
@@ -153,70 +153,4 @@ func listedBrokers(response *kmsg.MetadataResponse) (ids []int32) {
 		ids = append(ids, b.NodeID)
 	}
 	return ids
-}
-
-// readOutdated notes the brokers whose metadata keep differing from the controller's.
-func (s *ClusterState) readOutdated(ctx context.Context, client *Client) {
-	if !s.Runs(s.Controller) || s.Unanswered[s.Controller] != nil || len(s.Brokers) < 2 {
-		return
-	}
-	current := factsOf(<-askLater(ctx, client, nil, s.Controller))
-	if current == nil {
-		s.noteUnread("the metadata", []int32{s.Controller})
-		return
-	}
-	outdated := make([]bool, len(s.Brokers))
-	var asking sync.WaitGroup
-	for i, id := range s.Brokers {
-		if id != s.Controller && s.Unanswered[id] == nil {
-			asking.Go(func() { outdated[i] = staysBehind(ctx, client, id, s.Controller, current) })
-		}
-	}
-	asking.Wait()
-	for i, id := range s.Brokers {
-		if outdated[i] {
-			s.Outdated = append(s.Outdated, id)
-		}
-	}
-}
-
-// staysBehind reports whether a broker lacks one of the controller's facts for lagMax, while that fact holds.
-func staysBehind(ctx context.Context, client *Client, id, controller int32, current map[fact]bool) bool {
-	lacking := maps.Clone(current)
-	for began := time.Now(); time.Since(began) < lagMax; {
-		own := factsOf(<-askLater(ctx, client, nil, id))
-		if maps.DeleteFunc(lacking, func(f fact, _ bool) bool { return own[f] }); own == nil || len(lacking) == 0 {
-			return false
-		}
-		select {
-		case <-time.After(lagMax / 10): // Kafka's protocol has no event for it
-		case <-ctx.Done():
-			return false
-		}
-	}
-	later := factsOf(<-askLater(ctx, client, nil, controller))
-	maps.DeleteFunc(lacking, func(f fact, _ bool) bool { return !later[f] })
-	return len(lacking) > 0
-}
-
-// fact is who leads a partition, or without a topic, who is the controller.
-type fact struct {
-	topic                          string
-	partition, leader, leaderEpoch int32
-}
-
-// factsOf returns nil without an answer.
-func factsOf(answer *kmsg.MetadataResponse) map[fact]bool {
-	if answer == nil {
-		return nil
-	}
-	facts := map[fact]bool{{leader: answer.ControllerID}: true}
-	for _, topic := range answer.Topics {
-		for _, p := range topic.Partitions {
-			if topic.Topic != nil {
-				facts[fact{*topic.Topic, p.Partition, p.Leader, p.LeaderEpoch}] = true
-			}
-		}
-	}
-	return facts
 }

@@ -42,13 +42,15 @@ type Storage struct {
 
 // ReadStorage describes some partitions, or all for nil. With an error, some brokers are missing.
 func ReadStorage(ctx context.Context, client *Client, partitions kadm.TopicsSet) (*Storage, error) {
-	described, err := client.DescribeAllLogDirs(ctx, partitions)
-	s := &Storage{Replicas: map[cluster.TopicPartition]map[int32]Stored{}, Directories: map[int32][]balance.Directory{}}
-	var spaces []DirSpace
+	var tags []uint32
 	if partitions == nil { // only plans need it
-		spaces = readSpace(ctx, client)
+		tags = []uint32{cluster.DiskSpaceTag}
 	}
-	for _, dir := range described.Sorted() {
+	described := describeLogDirs(ctx, client, partitions, tags...)
+	dirs, err := decodeLogDirs(described)
+	s := &Storage{Replicas: map[cluster.TopicPartition]map[int32]Stored{}, Directories: map[int32][]balance.Directory{}}
+	spaces := decodeSpaces(described)
+	for _, dir := range dirs {
 		if dir.Err != nil {
 			s.Failed = append(s.Failed, dir.Broker)
 			continue
@@ -58,8 +60,8 @@ func ReadStorage(ctx context.Context, client *Client, partitions kadm.TopicsSet)
 			space = &spaces[at].DiskSpace
 		}
 		s.Directories[dir.Broker] = balance.AppendDirectory(s.Directories[dir.Broker], dir.Dir, dir.TotalBytes, dir.UsableBytes, dir.Size(), space)
-		dir.Topics.Each(func(replica kadm.DescribedLogDirPartition) {
-			p := cluster.TopicPartition{Topic: replica.Topic, Partition: replica.Partition}
+		for _, replica := range dir.Replicas {
+			p := replica.TopicPartition
 			if s.Replicas[p] == nil {
 				s.Replicas[p] = map[int32]Stored{}
 			}
@@ -70,7 +72,7 @@ func ReadStorage(ctx context.Context, client *Client, partitions kadm.TopicsSet)
 				stored.Directory, stored.Bytes = dir.Dir, replica.Size
 			}
 			s.Replicas[p][dir.Broker] = stored
-		})
+		}
 	}
 	return s, err
 }

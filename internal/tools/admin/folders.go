@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"path"
 	"slices"
 	"strconv"
@@ -31,15 +30,17 @@ type Folder struct {
 	Tier        *cluster.TierStatus // nil without tiered storage, and from Apache's brokers
 }
 
-// readFolders lists the partitions on the disks of all brokers, their strays, and the brokers that do not answer.
-func readFolders(ctx context.Context, client *Client) (folders []Folder, strays []KeptCopy, failed []int32) {
-	request := kmsg.NewPtrDescribeLogDirsRequest()
-	request.UnknownTags.Set(cluster.StraysTag, nil)
-	request.UnknownTags.Set(cluster.TierTag, nil)
-	return decodeFolders(client.Requests.RequestSharded(ctx, request))
-}
-
+// decodeFolders lists the partitions on the disks of brokers, their strays, and the brokers that have not answered.
 func decodeFolders(shards []kgo.ResponseShard) (folders []Folder, strays []KeptCopy, failed []int32) {
+	count := 0
+	for _, shard := range shards {
+		if response, ok := shard.Resp.(*kmsg.DescribeLogDirsResponse); ok && shard.Err == nil {
+			for i := range response.Dirs {
+				count += replicasIn(&response.Dirs[i])
+			}
+		}
+	}
+	folders = slices.Grow(folders, count)
 	for _, shard := range shards {
 		response, ok := shard.Resp.(*kmsg.DescribeLogDirsResponse)
 		if shard.Err != nil || !ok || response.ErrorCode != 0 && response.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
@@ -57,7 +58,7 @@ func decodeFolders(shards []kgo.ResponseShard) (folders []Folder, strays []KeptC
 					if p.IsFuture {
 						continue
 					}
-					f := Folder{Broker: shard.Meta.NodeID, Path: path.Join(dir.Dir, fmt.Sprintf("%s-%d", topic.Topic, p.Partition)), Topic: topic.Topic, Partition: p.Partition, Size: p.Size}
+					f := Folder{Broker: shard.Meta.NodeID, Path: path.Join(dir.Dir, topic.Topic+"-"+strconv.Itoa(int(p.Partition))), Topic: topic.Topic, Partition: p.Partition, Size: p.Size}
 					p.UnknownTags.Each(func(tag uint32, value []byte) {
 						f.OnlyCopy = f.OnlyCopy || tag == cluster.OnlyCopyTag
 						if tag == cluster.OtherTopicIDTag && len(value) == len(cluster.TopicID{}) {
@@ -104,7 +105,7 @@ type KeptCopy struct {
 func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy, silent []int32) {
 	asking, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	folders, copies, silent := readFolders(asking, client)
+	folders, copies, silent := decodeFolders(describeLogDirs(asking, client, nil, cluster.StraysTag, cluster.TierTag))
 	state, err := ReadMetadata(ctx, client)
 	for _, f := range folders {
 		tp := cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}
@@ -154,11 +155,9 @@ type DirSpace struct {
 	cluster.DiskSpace
 }
 
-// readSpace asks all brokers. Apache's say nothing; readFolders notes those that do not answer.
-func readSpace(ctx context.Context, client *Client) (spaces []DirSpace) {
-	request := kmsg.NewPtrDescribeLogDirsRequest()
-	request.UnknownTags.Set(cluster.DiskSpaceTag, nil)
-	for _, shard := range client.Requests.RequestSharded(ctx, request) {
+// decodeSpaces returns the answers to cluster.DiskSpaceTag. Apache's brokers give none.
+func decodeSpaces(shards []kgo.ResponseShard) (spaces []DirSpace) {
+	for _, shard := range shards {
 		response, ok := shard.Resp.(*kmsg.DescribeLogDirsResponse)
 		if shard.Err != nil || !ok {
 			continue

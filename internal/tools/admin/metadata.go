@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"sync"
@@ -99,7 +100,7 @@ func topicOf(t *kmsg.MetadataResponseTopic) Topic {
 
 // Topic returns the topic with a name, or nil.
 func (s *ClusterState) Topic(name string) *Topic {
-	at, found := slices.BinarySearchFunc(s.Topics, name, func(t Topic, name string) int { return strings.Compare(t.Name, name) })
+	at, found := sort.Find(len(s.Topics), func(i int) int { return strings.Compare(name, s.Topics[i].Name) }) // it copies no topic
 	if !found {
 		return nil
 	}

@@ -18,6 +18,7 @@ import (
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/socket"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/standby/plan"
@@ -34,7 +35,7 @@ type ClusterState struct {
 	Settings    map[int32]map[string]kadm.Config // by broker and name
 	Unanswered  map[int32]error                  // why brokers are missing from Settings
 	Ends        *Ends                            // of all logs
-	Directories []kadm.DescribedLogDir
+	Directories []LogDir
 	Folders     []Folder
 	Strays      []KeptCopy // see cluster.Stray
 	Spaces      []DirSpace
@@ -151,28 +152,26 @@ func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*Clus
 	state.Ends = state.ReadEnds(ctx, client)
 	asking, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
-	directories, err := client.DescribeAllLogDirs(asking, nil)
-	if err := state.hide(err, "their log directories"); err != nil && !errors.As(err, new(*kadm.ShardErrors)) {
-		return nil, err
-	}
-	folders, strays, failed := readFolders(asking, client)
-	state.Directories, state.Folders, state.Strays = directories.Sorted(), folders, strays
-	state.Spaces = readSpace(asking, client)
+	described := describeLogDirs(asking, client, nil, cluster.StraysTag, cluster.TierTag, cluster.DiskSpaceTag)
+	state.Directories, err = decodeLogDirs(described)
+	_ = state.hide(err, "their log directories") // other errors are among the failed brokers
+	folders, strays, failed := decodeFolders(described)
+	state.Folders, state.Strays, state.Spaces = folders, strays, decodeSpaces(described)
 	state.noteUnread("the log directories", failed)
 	state.dropNewFolders(asking, client)
-	var stored []string
+	stored := map[string]bool{}
 	for i := range state.Folders {
-		stored = append(stored, state.Folders[i].Topic)
+		stored[state.Folders[i].Topic] = true
 	}
 	for _, stray := range strays {
-		stored = append(stored, stray.Partition.Topic)
+		stored[stray.Partition.Topic] = true
 	}
 	if state.Isolated { // that broker leaves the next questions to the others
 		state.Sight.doubt = IsolatedBroker
 		state.Unread = append(state.Unread, "the groups, and the settings and reassignments of topics")
 		return state, nil
 	}
-	state.Sight = state.ReadSight(ctx, client, stored)
+	state.Sight = state.ReadSight(ctx, client, slices.Collect(maps.Keys(stored)))
 	if state.readStandby(ctx, client); withConsumers && state.Standby == nil { // a standby has no groups
 		state.readConsumers(ctx, client)
 	}

@@ -186,7 +186,7 @@ func showBroker(ctx context.Context, s *session, name string) error {
 		}
 		s.say("Log directory %s: %s", shown.Path, text)
 		directories = append(directories, shown)
-		for _, p := range d.Topics.Sorted() {
+		for _, p := range d.Replicas {
 			bytes[p.Topic+"-"+strconv.Itoa(int(p.Partition))] += p.Size
 		}
 	}

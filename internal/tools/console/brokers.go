@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"understudy/internal/tools/admin"
 )
 
@@ -49,7 +47,7 @@ func stored(b brokerRow, health *health) storedBroker {
 
 type brokerPage struct {
 	storedBroker
-	Directories []kadm.DescribedLogDir
+	Directories []admin.LogDir
 	Settings    []settingRow
 	Hidden      string
 	Query       string

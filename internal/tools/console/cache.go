@@ -88,7 +88,7 @@ func (c *cache) begin(ctx context.Context, parts ...part) (inFlight []partState)
 			}
 			c.forgetLocked(p, now.Sub(state.asked))
 			state.reading, state.deadline = make(chan struct{}), now.Add(wait)
-			go c.renew(context.WithoutCancel(ctx), p, state.reading)
+			go c.renew(context.WithoutCancel(ctx), p, s.timeout(p), state.reading)
 		}
 		if state.asked = now; state.reading != nil {
 			inFlight = append(inFlight, *state)
@@ -111,9 +111,9 @@ func (c *cache) forgetLocked(p part, unused time.Duration) {
 	c.stateLocked(p).known = false
 }
 
-func (c *cache) renew(ctx context.Context, p part, done chan struct{}) {
+func (c *cache) renew(ctx context.Context, p part, timeout time.Duration, done chan struct{}) {
 	defer close(done)
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	update, err := c.read(ctx, p)
 	c.common.mu.Lock()

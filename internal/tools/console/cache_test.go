@@ -85,3 +85,22 @@ func TestFirstPageAfterAPauseShowsNoOldStateOfTheCoordinators(t *testing.T) {
 		time.Sleep(slow)
 	})
 }
+
+func TestALargeClusterHasTimeForItsExamination(t *testing.T) {
+	for partitions, examined := range map[int]bool{10: false, 200_000: true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &cache{common: &commonCache{}, read: func(ctx context.Context, _ part) (func(*snapshot), error) {
+				select {
+				case <-time.After(3 * readTimeout):
+				case <-ctx.Done():
+				}
+				return func(*snapshot) {}, ctx.Err()
+			}}
+			c.latest.cluster = &clusterView{partitions: partitions}
+			<-c.begin(t.Context(), healthPart)[0].reading
+			if err := c.get(t.Context()).errs[healthPart]; (err == nil) != examined {
+				t.Errorf("%d partitions: %v", partitions, err)
+			}
+		})
+	}
+}

@@ -23,18 +23,16 @@ func readHealth(ctx context.Context, client *admin.Client) (*health, error) {
 	}
 	h := &health{state, map[string]int64{}, map[int32]int64{}, map[string]map[int32]int64{}}
 	for _, dir := range state.Directories {
-		for topic, partitions := range dir.Topics {
-			logs := h.logs[topic]
+		for _, p := range dir.Replicas {
+			logs := h.logs[p.Topic]
 			if logs == nil {
-				logs = make(map[int32]int64, len(partitions))
-				h.logs[topic] = logs
+				logs = map[int32]int64{}
+				h.logs[p.Topic] = logs
 			}
-			for number, p := range partitions {
-				h.topics[topic] += p.Size
-				h.brokers[dir.Broker] += p.Size
-				logs[number] = max(logs[number], p.Size)
-			}
+			h.topics[p.Topic] += p.Size
+			logs[p.Partition] = max(logs[p.Partition], p.Size)
 		}
+		h.brokers[dir.Broker] += dir.Size()
 	}
 	return h, nil
 }

@@ -34,8 +34,13 @@ func (h *health) move(p *admin.Partition) move {
 	if size := h.logBytes(p.Topic, p.Partition); size > 0 {
 		m.Total = size * int64(len(p.Adding))
 		for _, dir := range h.Directories {
-			if replica := dir.Topics[p.Topic][p.Partition]; slices.Contains(p.Adding, dir.Broker) && !replica.IsFuture {
-				m.Copied += replica.Size
+			if !slices.Contains(p.Adding, dir.Broker) {
+				continue
+			}
+			for _, replica := range dir.Replicas {
+				if replica.Partition == p.Partition && replica.Topic == p.Topic && !replica.IsFuture {
+					m.Copied += replica.Size
+				}
 			}
 		}
 	}

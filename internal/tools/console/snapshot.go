@@ -121,6 +121,15 @@ func (s *snapshot) noteRunning(brokers []int32) {
 	s.running = append([]int32{}, brokers...)
 }
 
+// timeout is how long a reading may take. Those of all logs, offsets or znodes get more in a large cluster.
+func (s *snapshot) timeout(p part) time.Duration {
+	const perPartition = 250 * time.Microsecond
+	if s.cluster != nil && (p == healthPart || p == flowPart || p == overviewPart) {
+		return readTimeout + time.Duration(s.cluster.partitions)*perPartition
+	}
+	return readTimeout
+}
+
 // maxWait is how long a page waits for a part of which it has no recent value.
 func (p part) maxWait() time.Duration {
 	switch p {

@@ -46,7 +46,7 @@ func TestDiagnoseCluster(t *testing.T) {
 				{Topic: "t", Partition: 1, Leader: 2, Replicas: []int32{2, 3, 1}, InSync: []int32{1, 2, 3}},
 			}}},
 			Settings:    map[int32]map[string]kadm.Config{1: setting("5"), 2: setting("5")},
-			Directories: []kadm.DescribedLogDir{{Broker: 1, Dir: "/data", TotalBytes: 100, UsableBytes: 50}},
+			Directories: []admin.LogDir{{Broker: 1, Dir: "/data", TotalBytes: 100, UsableBytes: 50}},
 			Members:     ensemble(),
 		}
 	}
@@ -119,7 +119,7 @@ func TestDiagnoseCluster(t *testing.T) {
 		},
 		"a broken disk and a full one": {
 			func(s *admin.ClusterState, p *admin.Partition) {
-				s.Directories = []kadm.DescribedLogDir{{Broker: 1, Dir: "/a", TotalBytes: 100, UsableBytes: 4}, {Broker: 2, Dir: "/b", Err: kerr.KafkaStorageError}}
+				s.Directories = []admin.LogDir{{Broker: 1, Dir: "/a", TotalBytes: 100, UsableBytes: 4}, {Broker: 2, Dir: "/b", Err: kerr.KafkaStorageError}}
 			},
 			"critical: Broker 2 cannot use its log directory /b: " + kerr.KafkaStorageError.Error() + ".\nwarning: The disk of broker 1 with /a is 96 % full.",
 		},

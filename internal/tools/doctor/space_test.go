@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
@@ -76,7 +74,7 @@ func TestReplicasOnAFullDiskDoNotCatchUp(t *testing.T) {
 func TestAFullDiskIsReportedOnce(t *testing.T) {
 	for _, verdict := range []journal.Verdict{nil, {{Broker: 1, Directory: "/a", Full: true}}} {
 		s := &admin.ClusterState{
-			Directories: []kadm.DescribedLogDir{{Broker: 1, Dir: "/a", TotalBytes: 100, UsableBytes: 9}},
+			Directories: []admin.LogDir{{Broker: 1, Dir: "/a", TotalBytes: 100, UsableBytes: 9}},
 			Spaces:      []admin.DirSpace{{Broker: 1, Dir: "/a", DiskSpace: cluster.DiskSpace{Full: true}}},
 		}
 		found := append(append(checkSpace(s.Spaces, verdict), CheckUnresponsive(verdict)...), checkDirectories(s)...)

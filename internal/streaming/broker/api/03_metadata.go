@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"encoding/binary"
 	"maps"
 	"slices"
 
@@ -147,6 +148,9 @@ func (h *clusterHandlers) replyMetadata(request *wire.Request, image *metadata.I
 	response.Brokers = slices.DeleteFunc(response.Brokers, func(b kmsg.MetadataResponseBroker) bool { return h.unlisted(image, cluster.BrokerID(b.NodeID)) })
 	response.ClusterID = &h.clusterID
 	h.addTrouble(request, response)
+	if _, asked := cluster.Tagged(&body.UnknownTags, cluster.DigestTag); asked && h.may(request, access.Describe, access.Cluster) == nil {
+		request.AddPrivate(&response.UnknownTags, cluster.DigestTag, binary.BigEndian.AppendUint64(nil, image.Leadership().Digest))
+	}
 	if body.IncludeClusterAuthorizedOperations {
 		response.AuthorizedOperations = h.clusterOperations(request)
 	}
