@@ -61,9 +61,14 @@ type chain struct {
 	*planner
 	samples [][]int    // of the partitions that each broker leads
 	visits  []int      // how often the search may still continue from each broker
+	budget  int        // how often it may still continue at all
 	length  int        // the most leaderships in a chain
 	credit  leaderCost // for the bytes that the first broker lacks, which the last one may return
 }
+
+// passVisits is shared by the searches from all brokers. Otherwise a pass would grow with the square of their number.
+// Up to 22 brokers, no search reaches its share.
+const passVisits = 8192
 
 // passAlong looks for chains of at most some length from each broker, and reports whether there was one.
 func (p *planner) passAlong(length, visits int) (changed bool) {
@@ -79,7 +84,8 @@ func (p *planner) passAlong(length, visits int) (changed bool) {
 		c.samples = append(c.samples, sample)
 	}
 	for b := 0; b < len(p.brokers); {
-		if c.visits = slices.Repeat([]int{visits}, len(p.brokers)); c.extend(b, leaderCost{}, length) {
+		c.visits, c.budget = slices.Repeat([]int{visits}, len(p.brokers)), passVisits/len(p.brokers)
+		if c.extend(b, leaderCost{}, length) {
 			changed = true
 		} else {
 			b++
@@ -105,10 +111,11 @@ func (c *chain) extend(from int, sum leaderCost, length int) bool {
 				continue
 			}
 			closed := open.plus(c.leading(of, to, 1))
-			if !closed.isGain() && (length == 1 || c.visits[to] == 0) {
+			if !closed.isGain() && (length == 1 || c.visits[to] == 0 || c.budget <= 0) {
 				continue
 			}
 			c.visits[to]--
+			c.budget--
 			if c.lead(of, position); closed.isGain() || c.extend(to, closed, length-1) {
 				return true
 			}
