@@ -151,18 +151,22 @@ func shareOfCore(ctx context.Context, f *fleet.Fleet, watch time.Duration, somet
 }
 
 func loadPage(ctx context.Context, url string) error {
+	_, err := copyPage(ctx, io.Discard, url)
+	return err
+}
+
+func copyPage(ctx context.Context, to io.Writer, url string) (int64, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", url, response.Status)
+		return 0, fmt.Errorf("%s: %s", url, response.Status)
 	}
-	_, err = io.Copy(io.Discard, response.Body)
-	return err
+	return io.Copy(to, response.Body)
 }

@@ -15,9 +15,10 @@ func TestAmountsMustBePositive(t *testing.T) {
 		"tail --during 0.5s": true, "tail --during 0": false,
 		"start": true, "start --count -1": false,
 		"coordinator": true, "coordinator --sessions 0": false,
+		"scale --brokers 7,200 --only views": true, "scale --brokers 8,6": false, "scale --only all": false,
 	} {
 		root := &cobra.Command{SilenceUsage: true}
-		root.AddCommand(produceCommand(), consumeCommand(), tailCommand(), startCommand(), coordinatorCommand())
+		root.AddCommand(produceCommand(), consumeCommand(), tailCommand(), startCommand(), coordinatorCommand(), scaleCommand())
 		for _, cmd := range root.Commands() {
 			cmd.RunE = func(*cobra.Command, []string) error { return nil }
 		}
