@@ -32,9 +32,11 @@ func (c *Coordinator) TopicsChanged(topics Topics, removed []cluster.TopicPartit
 		for _, tp := range removed {
 			set[tp] = true
 		}
-		c.EachOnceLoaded(func(g *Group, now time.Time, out *statemachine.Effects) {
-			g.PartitionsDeleted(func(tp cluster.TopicPartition) bool { return set[tp] }, now, out)
-		})
+		isRemoved := func(tp cluster.TopicPartition) bool { return set[tp] }
+		concerned := func(g *Group) bool { // as in Kafka, a group without offsets may end, too
+			return g.Offsets().Empty() || len(g.Offsets().RecordedAmong(isRemoved)) > 0
+		}
+		c.EachOnceLoaded(concerned, func(g *Group, now time.Time, out *statemachine.Effects) { g.PartitionsDeleted(isRemoved, now, out) })
 	}
 	if topics.Current() {
 		c.EachNew(func(g *Group, now time.Time, out *statemachine.Effects) {

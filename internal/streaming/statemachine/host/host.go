@@ -244,15 +244,15 @@ func (h *Host[M]) Each(event func(m M, now time.Time, out *statemachine.Effects)
 	}
 }
 
-// EachOnceLoaded is Each. In partitions that are being loaded, the event runs right afterwards: what
-// has happened may be missing from the records read so far.
-func (h *Host[M]) EachOnceLoaded(event func(m M, now time.Time, out *statemachine.Effects)) {
+// EachOnceLoaded is Each for the matching machines. In partitions that are being loaded, the event runs right
+// afterwards: what has happened may be missing from the records read so far.
+func (h *Host[M]) EachOnceLoaded(match func(m M) bool, event func(m M, now time.Time, out *statemachine.Effects)) {
 	for _, s := range h.allShards() {
-		s.eachOnceLoaded(func(M) bool { return true }, event)
+		s.eachOnceLoaded(match, event)
 	}
 }
 
-// EachNew is EachOnceLoaded for the partitions that were loaded, or have begun to load, since the
+// EachNew is EachOnceLoaded for all machines of the partitions that were loaded, or have begun to load, since the
 // last call.
 func (h *Host[M]) EachNew(event func(m M, now time.Time, out *statemachine.Effects)) {
 	for _, s := range h.allShards() {
