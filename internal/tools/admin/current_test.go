@@ -15,6 +15,7 @@ import (
 	"understudy"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	kafka "understudy/internal/streaming/cluster"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/doctor"
 )
@@ -22,6 +23,12 @@ import (
 // TestOutdatedBroker has a bootstrap broker that has missed a topic, and takes itself for the controller.
 func TestOutdatedBroker(t *testing.T) {
 	longtest.Slow(t)
+	t.Parallel()
+	t.Run("without a digest", func(t *testing.T) { testOutdatedBroker(t, nil) })
+	t.Run("with another digest", func(t *testing.T) { testOutdatedBroker(t, []byte("outdated")) })
+}
+
+func testOutdatedBroker(t *testing.T, digest []byte) {
 	t.Parallel()
 	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: 3})
 	must.NoError(t, err)
@@ -33,6 +40,9 @@ func TestOutdatedBroker(t *testing.T) {
 	for old == nil || len(old.Brokers) < 3 {
 		old, err = kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), direct.Requests)
 		must.NoError(t, err)
+	}
+	if digest != nil {
+		old.UnknownTags.Set(kafka.DigestTag, digest)
 	}
 	controller := old.ControllerID
 	old.ControllerID = controller%3 + 1
