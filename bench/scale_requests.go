@@ -61,9 +61,9 @@ func repeating(to *brokerConnection, detail string, times int, request kmsg.Requ
 // requests are those of clients, and those of tools that only read.
 func (s *scaleClients) requests() []scaleRow {
 	topic, group := scaleTopic(0), scaleGroup(0)
-	fetch := &kmsg.FetchRequest{Version: 12, ReplicaID: -1, MaxBytes: 1, SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{{
-		Topic: realTopic, Partitions: []kmsg.FetchRequestTopicPartition{{CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, PartitionMaxBytes: 1}},
-	}}}
+	fetch, fetched := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition() // zeros would be sent as tagged fields
+	fetch.Version, fetch.MaxBytes, fetched.PartitionMaxBytes = 12, 1, 1
+	fetch.Topics = []kmsg.FetchRequestTopic{{Topic: realTopic, Partitions: []kmsg.FetchRequestTopicPartition{fetched}}}
 	offsets := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{
 		Topic: realTopic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: -1, Timestamp: -1}},
 	}}}
