@@ -225,14 +225,14 @@ func (m *scaleMeter) clock() (total time.Duration, err error) {
 // settle waits until the servers use little of a processor, and announce nothing. Idle JVMs use more than ours.
 func (m *scaleMeter) settle(ctx context.Context) error {
 	const glance, patience = 200 * time.Millisecond, 3 * time.Minute
-	idlePercent := time.Duration(10)
+	idleShare := 0.1
 	if m.others.ours {
-		idlePercent = 4
+		idleShare = 0.04
 	}
 	for began := time.Now(); time.Since(began) < patience; {
 		announced := m.others.announced.Load()
 		cpu, wall, err := costBy(m.clock, func() error { return fleet.Sleep(ctx, glance) })
-		if err != nil || 100*cpu < idlePercent*wall && m.others.announced.Load() == announced {
+		if err != nil || cpu.Seconds() < idleShare*wall.Seconds() && m.others.announced.Load() == announced {
 			return err
 		}
 	}

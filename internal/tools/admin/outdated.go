@@ -98,7 +98,7 @@ func digestOf(answer *kmsg.MetadataResponse) string {
 	if !told {
 		return ""
 	}
-	return fmt.Sprint(leaders, answer.ControllerID, listedBrokers(answer))
+	return fmt.Sprintf("%x %d %v", leaders, answer.ControllerID, listedBrokers(answer))
 }
 
 // pause waits for news to spread: Kafka's protocol has no event for it. It reports whether the context lasts.
