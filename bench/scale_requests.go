@@ -38,7 +38,19 @@ func (c *scaleCluster) connect(ctx context.Context) (*scaleClients, error) {
 		s.connections = append(s.connections, conn)
 	}
 	s.controller, s.group, s.transaction = s.connections[0], s.connections[groups[key]-1], s.connections[transactions[key]-1]
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for _, conn := range s.connections { // Apache's brokers refuse until they have a block of ids
+		if err := persist(ctx, func() error { return conn.expect(newProducer()) }); err != nil {
+			s.close()
+			return nil, err
+		}
+	}
 	return s, nil
+}
+
+func newProducer() kmsg.Request {
+	return &kmsg.InitProducerIDRequest{Version: 4, ProducerID: -1, ProducerEpoch: -1}
 }
 
 func (s *scaleClients) close() {
@@ -84,7 +96,7 @@ func (s *scaleClients) requests() []scaleRow {
 		repeating(s.group, "", often, &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{group}}),
 		{name: "a member joins a group, and leaves", times: seldom, do: func(context.Context, int) (string, error) { return "", s.joinAndLeave() }},
 		repeating(s.group, ", a third of all", seldom, &kmsg.ListGroupsRequest{Version: 4}),
-		repeating(s.controller, "", often, &kmsg.InitProducerIDRequest{Version: 4, ProducerID: -1, ProducerEpoch: -1}),
+		repeating(s.controller, "", often, newProducer()),
 		repeating(s.transaction, " with a transactional id", often, &kmsg.InitProducerIDRequest{
 			Version: 4, TransactionalID: &group, TransactionTimeoutMillis: 60_000, ProducerID: -1, ProducerEpoch: -1,
 		}),
