@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+
+	"understudy/internal/schemas/avro"
 )
 
 // avroReader turns Avro's binary encoding into JSON. After its first error it reads nothing more.
@@ -18,10 +20,10 @@ type avroReader struct {
 
 var errCutOff = errors.New("they end too early")
 
-func (t *avroType) decode(data []byte) ([]byte, error) {
+func decodeAvro(t *avro.Type, data []byte) ([]byte, error) {
 	r := &avroReader{data: data, outMax: min(1<<20+len(data)<<8, 256<<20)}
-	if t.kind == "bytes" { // Confluent's serializers write these without their length
-		return t.appendBytes(nil, data), nil
+	if t.Kind == "bytes" { // Confluent's serializers write these without their length
+		return appendBytes(nil, t, data), nil
 	}
 	if r.value(t, 0); r.err == nil && len(r.data) > 0 {
 		return nil, fmt.Errorf("%d bytes are left over", len(r.data))
@@ -29,7 +31,7 @@ func (t *avroType) decode(data []byte) ([]byte, error) {
 	return r.out, r.err
 }
 
-func (r *avroReader) value(t *avroType, depth int) {
+func (r *avroReader) value(t *avro.Type, depth int) {
 	const depthMax = 2000
 	if depth > depthMax || len(r.out) > r.outMax {
 		r.fail(errors.New("they are too large or too deep"))
@@ -37,7 +39,7 @@ func (r *avroReader) value(t *avroType, depth int) {
 	if r.err != nil {
 		return
 	}
-	switch t.kind {
+	switch t.Kind {
 	case "null":
 		r.out = append(r.out, "null"...)
 	case "boolean":
@@ -55,40 +57,40 @@ func (r *avroReader) value(t *avroType, depth int) {
 	case "string":
 		r.out = appendString(r.out, string(r.take(r.long())))
 	case "bytes":
-		r.out = t.appendBytes(r.out, r.take(r.long()))
+		r.out = appendBytes(r.out, t, r.take(r.long()))
 	case "fixed":
-		r.out = t.appendBytes(r.out, r.take(t.size))
+		r.out = appendBytes(r.out, t, r.take(t.Size))
 	case "enum":
-		if i := r.index(len(t.names)); r.err == nil {
-			r.out = appendString(r.out, t.names[i])
+		if i := r.index(len(t.Symbols)); r.err == nil {
+			r.out = appendString(r.out, t.Symbols[i])
 		}
 	case "union":
 		r.union(t, depth)
 	case "array":
-		r.blocks("[]", func() { r.value(t.parts[0], depth+1) })
+		r.blocks("[]", func() { r.value(t.Items, depth+1) })
 	case "map":
 		r.blocks("{}", func() {
 			r.out = appendName(r.out, string(r.take(r.long())))
-			r.value(t.parts[0], depth+1)
+			r.value(t.Items, depth+1)
 		})
 	default:
 		r.out = append(r.out, '{')
-		for i := 0; i < len(t.parts) && r.err == nil; i++ {
-			r.out = appendName(appendComma(r.out), t.names[i])
-			r.value(t.parts[i], depth+1)
+		for i := 0; i < len(t.Fields) && r.err == nil; i++ {
+			r.out = appendName(appendComma(r.out), t.Fields[i].Name)
+			r.value(t.Fields[i].Type, depth+1)
 		}
 		r.out = append(r.out, '}')
 	}
 }
 
-func (r *avroReader) union(t *avroType, depth int) {
-	switch i := r.index(len(t.parts)); {
+func (r *avroReader) union(t *avro.Type, depth int) {
+	switch i := r.index(len(t.Branches)); {
 	case r.err != nil:
-	case t.names == nil || t.parts[i].kind == "null":
-		r.value(t.parts[i], depth+1)
+	case t.Branches[i].Kind == "null" || !lookAlike(t.Branches):
+		r.value(t.Branches[i], depth+1)
 	default:
-		r.out = appendName(append(r.out, '{'), t.names[i])
-		r.value(t.parts[i], depth+1)
+		r.out = appendName(append(r.out, '{'), t.Branches[i].Label())
+		r.value(t.Branches[i], depth+1)
 		r.out = append(r.out, '}')
 	}
 }
@@ -145,14 +147,14 @@ func (r *avroReader) littleEndian(size int64) uint64 {
 }
 
 // appendBytes writes a decimal as a number, a UUID in its usual form, and other bytes as Avro's JSON does: as the characters 0 to 255.
-func (t *avroType) appendBytes(out, data []byte) []byte {
+func appendBytes(out []byte, t *avro.Type, data []byte) []byte {
 	switch {
 	case len(data) > decimalBytesMax:
-	case t.logical == "uuid" && t.kind == "fixed" && len(data) == 16:
+	case t.Logical == "uuid" && t.Kind == "fixed" && len(data) == 16:
 		return fmt.Appendf(out, `"%x-%x-%x-%x-%x"`, data[:4], data[4:6], data[6:8], data[8:10], data[10:])
-	case t.logical == "decimal":
-		return appendDecimal(out, data, t.scale)
-	case t.logical == "big-decimal":
+	case t.Logical == "decimal":
+		return appendDecimal(out, data, t.Scale)
+	case t.Logical == "big-decimal":
 		inner := avroReader{data: data}
 		if unscaled, scale := inner.take(inner.long()), inner.long(); inner.err == nil {
 			return appendDecimal(out, unscaled, scale)
