@@ -2,105 +2,33 @@ package schemaregistry
 
 import (
 	"cmp"
-	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
-	"github.com/bufbuild/protocompile/parser"
-	"github.com/bufbuild/protocompile/reporter"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
-	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"understudy/internal/schemas/format"
+	"understudy/internal/schemas/protobuf"
 )
 
 // parseProtobuf parses the last of some files, which may import those before it.
-//
-// It uses only the parser of protocompile. The whole compiler would also interpret options, which do not change
-// how data are read, and it builds its standard imports at every start of the program.
 func parseProtobuf(sources []source) (*schema, error) {
-	files := new(protoregistry.Files)
-	var file protoreflect.FileDescriptor
-	for _, one := range sources {
-		var err error
-		if file, err = addFile(files, cmp.Or(one.Name, "(schema)"), one.Text); err != nil {
-			return nil, fmt.Errorf("it cannot be read: %w", err)
-		}
+	last := len(sources) - 1
+	var references []format.Source
+	for _, one := range sources[:last] {
+		references = append(references, format.Source{Name: one.Name, Text: one.Text})
 	}
-	types := dynamicpb.NewTypes(files)
+	file, types, err := protobuf.Compile(sources[last].Text, references)
+	if err != nil {
+		return nil, fmt.Errorf("it cannot be read: %w", err)
+	}
 	// Java's serializer sends a text, and does not count the messages that the compiler makes for maps. Those that
 	// send a descriptor do.
-	_, err := base64.StdEncoding.DecodeString(sources[len(sources)-1].Text)
-	countMaps := err == nil
+	countMaps := protobuf.IsDescriptor(sources[last].Text)
 	return &schema{"Protobuf", func(data []byte) ([]byte, error) { return decodeProtobuf(file, countMaps, types, data) }}, nil
-}
-
-func addFile(files *protoregistry.Files, name, text string) (protoreflect.FileDescriptor, error) {
-	if known := importFile(files, name, false); known != nil {
-		return known, nil
-	}
-	parsed, err := parseFile(name, text)
-	if err != nil {
-		return nil, err
-	}
-	// A file that only defines options may be missing. If a field needs a missing file, NewFile says so.
-	imports, public := parsed.Dependency, parsed.PublicDependency
-	parsed.Name, parsed.Dependency, parsed.PublicDependency = &name, nil, nil
-	for i, imported := range imports {
-		if importFile(files, imported, true) == nil {
-			continue
-		}
-		if slices.Contains(public, int32(i)) {
-			parsed.PublicDependency = append(parsed.PublicDependency, int32(len(parsed.Dependency)))
-		}
-		parsed.Dependency = append(parsed.Dependency, imported)
-	}
-	relax(parsed)
-	file, err := protodesc.NewFile(parsed, files)
-	if err != nil {
-		return nil, err
-	}
-	return file, files.RegisterFile(file)
-}
-
-// importFile returns a file that was added before, or adds a standard file. It returns nil if there is none.
-func importFile(files *protoregistry.Files, name string, withBuiltIn bool) protoreflect.FileDescriptor {
-	if file, err := files.FindFileByPath(name); err == nil {
-		return file
-	}
-	if file, err := protoregistry.GlobalFiles.FindFileByPath(name); err == nil && strings.HasPrefix(name, "google/protobuf/") {
-		_ = files.RegisterFile(file) // after a conflict of names, the file that imports it fails
-		return file
-	}
-	if text, found := builtIn(name); found && withBuiltIn {
-		file, _ := addFile(files, name, text) // likewise
-		return file
-	}
-	return nil
-}
-
-// parseFile reads the text of a .proto file, or a FileDescriptorProto in base64, which some registries return as
-// the clients have sent it.
-func parseFile(name, text string) (*descriptorpb.FileDescriptorProto, error) {
-	if serialized, err := base64.StdEncoding.DecodeString(text); err == nil {
-		parsed := new(descriptorpb.FileDescriptorProto)
-		return parsed, proto.Unmarshal(serialized, parsed)
-	}
-	handler := reporter.NewHandler(nil)
-	tree, err := parser.Parse(name, strings.NewReader(text), handler)
-	if err != nil {
-		return nil, err
-	}
-	result, err := parser.ResultFromAST(tree, false, handler)
-	if err != nil {
-		return nil, err
-	}
-	return result.FileDescriptorProto(), nil
 }
 
 func decodeProtobuf(file protoreflect.FileDescriptor, countMaps bool, types *dynamicpb.Types, data []byte) (_ []byte, err error) {

@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"encoding/base64"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"understudy/internal/schemas/protobuf"
 )
 
 // protoWriter writes Protobuf's JSON, as protojson does. That one refuses a whole record for a single value, such as an
@@ -45,7 +46,7 @@ func (w protoWriter) message(out []byte, m protoreflect.Message) []byte {
 func (w protoWriter) special(m protoreflect.Message) []byte {
 	switch name, fields := m.Descriptor().FullName(), m.Descriptor().Fields(); {
 	case len(m.GetUnknown()) > 0:
-	case name.Parent() == "google.protobuf" && isStandard(m.Descriptor().ParentFile()):
+	case name.Parent() == "google.protobuf" && protobuf.IsStandard(m.Descriptor().ParentFile()):
 		options := protojson.MarshalOptions{Resolver: w.types, UseProtoNames: true, EmitDefaultValues: true}
 		if text, err := options.Marshal(m.Interface()); err == nil {
 			text, _ = decodeJSON(text) // protojson adds spaces at random
@@ -112,7 +113,7 @@ func (w protoWriter) single(out []byte, field protoreflect.FieldDescriptor, valu
 			return append(out, "null"...)
 		}
 		if symbol := enum.Values().ByNumber(plain); symbol != nil {
-			return appendString(out, strings.TrimSuffix(string(symbol.Name()), symbolSuffix(string(enum.Name()), int32(plain))))
+			return appendString(out, protobuf.SymbolName(symbol))
 		}
 	}
 	return append(out, value.String()...)

@@ -1,23 +1,30 @@
-package schemaregistry
+package protobuf
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// relax changes a file so that protodesc takes what Java's library takes, which registries use. The data read the same.
-func relax(file *descriptorpb.FileDescriptorProto) {
-	file.Service = nil
-	relaxScope(&descriptorpb.DescriptorProto{NestedType: file.MessageType, EnumType: file.EnumType, Extension: file.Extension})
+// relaxed returns a copy of a file that protodesc takes if Java's library does, which registries use. The data read the same.
+func relaxed(f *file) *descriptorpb.FileDescriptorProto {
+	copied := proto.CloneOf(f.descriptor)
+	copied.Service, copied.Dependency, copied.PublicDependency, copied.WeakDependency = nil, nil, nil, nil
+	for _, needed := range f.needs {
+		copied.Dependency = append(copied.Dependency, needed.descriptor.GetName())
+	}
+	relaxScope(topLevel(copied))
+	return copied
 }
 
 func relaxScope(scope *descriptorpb.DescriptorProto) {
 	scope.ReservedName, scope.ReservedRange = nil, nil
 	taken := map[string]bool{}
-	for _, field := range slices.Concat(scope.Field, scope.Extension) {
+	for _, field := range fieldsOf(scope) {
 		field.DefaultValue, taken[field.GetName()] = nil, true
 	}
 	for _, nested := range scope.NestedType {
@@ -56,7 +63,12 @@ func relaxEnum(enum *descriptorpb.EnumDescriptorProto, taken map[string]bool) {
 	}
 }
 
-// symbolSuffix makes a symbol unique. The JSON has the symbol without it.
+// symbolSuffix makes a symbol unique.
 func symbolSuffix(enum string, number int32) string {
 	return fmt.Sprintf("__%s_%d", enum, uint32(number))
+}
+
+// SymbolName returns the name that the schema gives to a value of an enum from [Compile].
+func SymbolName(symbol protoreflect.EnumValueDescriptor) string {
+	return strings.TrimSuffix(string(symbol.Name()), symbolSuffix(string(symbol.Parent().Name()), int32(symbol.Number())))
 }
