@@ -3,13 +3,28 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
 
+	"understudy/internal/platform/descriptors"
+	"understudy/internal/platform/port"
+	"understudy/internal/schemas/avro"
+	"understudy/internal/schemas/catalog"
+	"understudy/internal/schemas/format"
+	"understudy/internal/schemas/jsonschema"
+	"understudy/internal/schemas/protobuf"
+	"understudy/internal/schemas/rest"
+	"understudy/internal/schemas/store"
 	"understudy/internal/security/keystore"
 )
 
@@ -41,12 +56,75 @@ type Config struct {
 
 // Service is a running registry.
 type Service struct {
-	url string
+	url    string
+	client *kgo.Client
+	store  *store.Store
+	server *http.Server
+	served chan struct{}
 }
 
 // Start listens and returns. It does not wait for the brokers: requests do. The first write creates the topic.
-func Start(config Config) (*Service, error) {
-	return nil, errors.New("the schema registry is not written yet")
+func Start(config Config) (_ *Service, err error) {
+	listener, logger := config.Listener, cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
+	if listener == nil {
+		if listener, err = port.Listen("the address of the schema registry", cmp.Or(config.Address, DefaultAddress)); err != nil {
+			return nil, err
+		}
+	}
+	listener = descriptors.Share(listener) // brokers in the same process need files
+	s := &Service{served: make(chan struct{})}
+	defer func() {
+		if err != nil {
+			_ = listener.Close() // nothing was accepted
+		}
+	}()
+	address, err := netip.ParseAddrPort(listener.Addr().String())
+	if err != nil {
+		return nil, err
+	}
+	accepting, scheme := listener, "http"
+	if config.TLS != nil {
+		if accepting, err = encrypted(listener, *config.TLS, logger); err != nil {
+			return nil, err
+		}
+		scheme = "https"
+	}
+	// The store repeats what fails, at the leader of that moment.
+	own := []kgo.Opt{kgo.RequiredAcks(kgo.AllISRAcks()), kgo.RequestRetries(0), kgo.DisableClientMetrics()}
+	if s.client, err = kgo.NewClient(slices.Concat([]kgo.Opt{kgo.ClientID("schema-registry")}, config.Client, own)...); err != nil {
+		return nil, err
+	}
+	if logins, _ := s.client.OptValue(kgo.SASL).([]sasl.Mechanism); len(logins) > 0 {
+		config.Secured = true
+	}
+	if err := config.checkAccess(address.Addr()); err != nil {
+		s.client.Close()
+		return nil, err
+	}
+	s.url = scheme + "://" + reachable(address).String()
+	s.store = store.Open(store.Config{
+		Client: s.client, Topic: cmp.Or(config.Topic, DefaultTopic), Group: cmp.Or(config.Group, DefaultGroup), Logger: logger,
+		Empty: catalog.New(map[string]format.Parser{"AVRO": avro.Parse, "JSON": jsonschema.Parse, "PROTOBUF": protobuf.Parse}),
+	})
+	s.server = &http.Server{
+		Handler:           newGate(&config, address.Addr(), rest.New(s.store)),
+		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, WriteTimeout: 2 * time.Minute, IdleTimeout: 5 * time.Minute,
+		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
+	}
+	go func() {
+		defer close(s.served)
+		if err := s.server.Serve(accepting); !errors.Is(err, http.ErrServerClosed) {
+			logger.Error("the schema registry no longer accepts connections", "error", err)
+		}
+	}()
+	return s, nil
+}
+
+func reachable(address netip.AddrPort) netip.AddrPort {
+	if address.Addr().IsUnspecified() {
+		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), address.Port())
+	}
+	return address
 }
 
 // URL returns the address for clients, such as http://127.0.0.1:8081. It has a loopback address in the place of
@@ -54,7 +132,13 @@ func Start(config Config) (*Service, error) {
 func (s *Service) URL() string { return s.url }
 
 // Ready returns when the registry has read its topic, or has found that there is none yet.
-func (s *Service) Ready(ctx context.Context) error { return ctx.Err() }
+func (s *Service) Ready(ctx context.Context) error { return s.store.Sync(ctx) }
 
 // Close ends all requests and connections. It does not wait for the brokers.
-func (s *Service) Close() error { return nil }
+func (s *Service) Close() error {
+	err := s.server.Close()
+	<-s.served
+	s.store.Close()
+	s.client.Close()
+	return err
+}
