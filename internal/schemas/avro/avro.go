@@ -126,15 +126,15 @@ func parse(text string, references []format.Source, strict bool) (*schema, error
 	}
 	return &schema{
 		root:       root,
-		text:       sync.OnceValue(func() string { return printType(root, referred, false) }),
-		normalized: sync.OnceValue(func() string { return printType(root, referred, true) }),
-		whole:      sync.OnceValue(func() string { return printType(root, nil, true) }),
+		text:       sync.OnceValue(func() string { return printer{}.print(root, referred) }),
+		normalized: sync.OnceValue(func() string { return printer{sorted: true}.print(root, referred) }),
+		whole:      sync.OnceValue(func() string { return printer{sorted: true, dotted: true}.print(root, nil) }),
 	}, nil
 }
 
 func (s *schema) Text() string { return s.text() }
 
-// Normalized also sorts properties and aliases.
+// Normalized also sorts aliases, properties and the keys of defaults.
 func (s *schema) Normalized() string { return s.normalized() }
 
 // Equivalent ignores the order of properties and aliases, and whether a type comes from a reference. Docs and defaults

@@ -91,7 +91,7 @@ func unquoted(value any) any {
 	if err != nil && !errors.Is(err, strconv.ErrRange) {
 		return value
 	}
-	return json.Number(strconv.FormatFloat(number, 'e', -1, 64))
+	return json.Number(strings.Replace(strconv.FormatFloat(number, 'e', -1, 64), "Inf", "Infinity", 1))
 }
 
 // javaNumber prints a whole number with all its digits, and any other as Java prints a double.

@@ -96,7 +96,8 @@ func (p *parser) find(place **Type, text, space string) {
 	}
 	if !link() {
 		p.links = append(p.links, func() {
-			if !link() {
+			// Java finds a type of no namespace only after its definition.
+			if !link() || p.strict && p.named[inSpace] == nil {
 				p.fail("the type %q is not defined, and no reference has it", inSpace)
 			}
 		})
@@ -144,7 +145,9 @@ func (p *parser) namedType(t *Type, tree *jsontree.Object, space string) *Type {
 		space = own
 	}
 	t.Name, t.doc = p.name(p.nameOf(tree), space), docOf(tree)
-	p.checkName(t.Name.simple)
+	for part := range strings.SplitSeq(t.Name.String(), ".") {
+		p.checkName(part)
+	}
 	if t.Name.space == "" && slices.Contains(primitives, t.Name.simple) {
 		p.failIfStrict("a %s cannot have the name of the primitive type %s", t.Kind, t.Name)
 	}
@@ -276,14 +279,14 @@ func (p *parser) name(text, space string) name {
 	return name{space, text}
 }
 
-// checkName is not for namespaces. Java checks those only since 1.12, and connectors put the names of hosts into them.
+// checkName follows the specification, as Confluent's registry does. By default, Java also takes other letters.
 func (p *parser) checkName(text string) {
 	valid := text != ""
 	for i, r := range text {
-		valid = valid && r <= math.MaxUint16 && (r == '_' || unicode.IsLetter(r) || i > 0 && unicode.IsDigit(r))
+		valid = valid && r <= unicode.MaxASCII && (r == '_' || unicode.IsLetter(r) || i > 0 && unicode.IsDigit(r))
 	}
 	if !valid {
-		p.failIfStrict("%.100q is no valid name: use letters, digits and _, and begin with no digit", text)
+		p.failIfStrict("%.100q is no valid name: use A to Z, a to z, digits and _, and begin with no digit", text)
 	}
 }
 

@@ -12,13 +12,14 @@ import (
 // printer turns types into the JSON of Java's Schema.toString.
 type printer struct {
 	known  map[name]bool // the types that are printed as their names
-	sorted bool
+	sorted bool          // for the normalized text
+	dotted bool          // a known type without a namespace is ".Name", which cannot mean another one
 	// outline leaves out what Java ignores when it compares types, and the definitions of all types but the first.
 	outline bool
 }
 
-func printType(t *Type, referred []name, sorted bool) string {
-	p := printer{known: map[name]bool{}, sorted: sorted}
+func (p printer) print(t *Type, referred []name) string {
+	p.known = map[name]bool{}
 	for _, name := range referred {
 		p.known[name] = true
 	}
@@ -62,6 +63,9 @@ func (p printer) tree(t *Type, space string) any {
 		out.Set("values", p.tree(t.Items, space))
 	case "record", "enum", "fixed":
 		if p.known[t.Name] || p.outline && len(p.known) > 0 {
+			if p.dotted {
+				return t.Name.space + "." + t.Name.simple
+			}
 			return t.Name.within(space)
 		}
 		p.known[t.Name] = true
@@ -73,7 +77,11 @@ func (p printer) tree(t *Type, space string) any {
 	}
 	p.properties(out, t.properties)
 	var aliases []string
-	for _, alias := range t.aliases {
+	named := t.aliases
+	if p.sorted {
+		named = slices.SortedFunc(slices.Values(named), func(a, b name) int { return strings.Compare(a.String(), b.String()) })
+	}
+	for _, alias := range named {
 		if text := alias.within(t.Name.space); alias.space == "" && t.Name.space != "" {
 			aliases = append(aliases, "."+text) // Java drops the dot, and so moves the alias into the namespace
 		} else {
@@ -92,7 +100,9 @@ func (p printer) define(out *jsontree.Object, t *Type, space string) {
 	if t.Name.space != space {
 		out.Set("namespace", t.Name.space)
 	}
-	p.doc(out, t.doc)
+	if !p.sorted || t.doc != nil && *t.doc != "" {
+		p.doc(out, t.doc)
+	}
 	switch t.Kind {
 	case "record":
 		out.Set("fields", each(t.Fields, func(f *Field) any { return p.field(f, t.Name.space) }))
@@ -112,12 +122,12 @@ func (p printer) field(f *Field, space string) any {
 	out.Set("type", p.tree(f.Type, space))
 	p.doc(out, f.doc)
 	if f.hasDefault {
-		out.Set("default", f.defaultsTo)
+		out.Set("default", p.value(f.defaultsTo, f.Type))
 	}
 	if f.order != "" {
 		out.Set("order", f.order)
 	}
-	p.aliases(out, f.aliases)
+	p.aliases(out, p.ordered(f.aliases))
 	p.properties(out, f.properties)
 	return out
 }
@@ -130,14 +140,34 @@ func (p printer) doc(out *jsontree.Object, doc *string) {
 
 func (p printer) aliases(out *jsontree.Object, aliases []string) {
 	if len(aliases) > 0 && !p.outline {
-		out.Set("aliases", each(p.ordered(aliases), asAny))
+		out.Set("aliases", each(aliases, asAny))
 	}
 }
 
 func (p printer) properties(out *jsontree.Object, properties jsontree.Object) {
 	for _, key := range p.ordered(properties.Keys) {
-		out.Set(key, properties.Values[key])
+		out.Set(key, p.value(properties.Values[key], nil))
 	}
+}
+
+// value returns a property, or the default for a type. Normalizing sorts keys, and gives a float a decimal point.
+func (p printer) value(tree any, of *Type) any {
+	if !p.sorted {
+		return tree
+	}
+	switch tree := tree.(type) {
+	case json.Number:
+		if of != nil && (of.Kind == "float" || of.Kind == "double") {
+			return unquoted(string(tree))
+		}
+	case []any:
+		return each(tree, func(item any) any { return p.value(item, nil) })
+	case *jsontree.Object:
+		out := &jsontree.Object{}
+		p.properties(out, *tree)
+		return out
+	}
+	return tree
 }
 
 func (p printer) ordered(texts []string) []string {

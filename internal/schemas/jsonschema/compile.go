@@ -17,17 +17,17 @@ type compiler struct {
 	size     int
 	referred map[string]*resource // by the references' names and ids
 	links    []link
-	err      error // the first fault outside of the references
+	faults   map[*node]error // outside of the references
 }
 
 func compile(tree any, references []format.Source) (*node, error) {
-	c := &compiler{nodes: map[*jsontree.Object]*node{}, referred: map[string]*resource{}}
+	c := &compiler{nodes: map[*jsontree.Object]*node{}, referred: map[string]*resource{}, faults: map[*node]error{}}
 	own, root := c.open("", tree)
 	named := map[string]*resource{}
 	for _, reference := range references {
 		tree, err := jsontree.Parse(reference.Text, depthMax)
 		if err != nil {
-			c.err = cmp.Or(c.err, fmt.Errorf("its reference %.100s: %w", reference.Name, err))
+			c.faults[root] = fmt.Errorf("its reference %.100s: %w", reference.Name, err)
 			continue
 		}
 		name := strings.TrimSuffix(reference.Name, "#")
@@ -55,16 +55,36 @@ func compile(tree any, references []format.Source) (*node, error) {
 		err := fmt.Errorf("it has more than %d subschemas and constants", nodesMax)
 		return &node{kinds: allKinds, unknown: err.Error()}, err
 	}
-	return root, c.err
+	return root, c.firstFault(root, map[*node]bool{})
+}
+
+// firstFault skips the definitions that nothing uses, as Confluent's registry does. Generators leave faults there.
+func (c *compiler) firstFault(n *node, seen map[*node]bool) error {
+	err := c.faults[n]
+	seen[n] = true
+	for _, child := range n.children {
+		if err == nil && !seen[child] {
+			err = c.firstFault(child, seen)
+		}
+	}
+	return err
 }
 
 // fail makes a node unknown.
 func (c *compiler) fail(n *node, at *place, err error) {
 	*n = node{kinds: allKinds, unknown: err.Error()}
-	if c.err == nil && at.document.name == "" {
-		c.err = fmt.Errorf("at %v: %w", at, err)
+	if at.document.name == "" {
+		c.faults[n] = fault{at, err}
 	}
 }
+
+// A fault spells out its place only when it is printed.
+type fault struct {
+	place *place
+	err   error
+}
+
+func (f fault) Error() string { return fmt.Sprintf("at %v: %v", f.place, f.err) }
 
 // cutCircles finds the subschemas that apply themselves to the same value, on which a validator never ends.
 func (c *compiler) cutCircles(n *node, at *place, finished map[*node]bool) {
