@@ -15,7 +15,7 @@ var groups = []struct {
 	title string
 	names []string
 }{
-	{serverGroup, []string{"start", "stop", "broker", "coordinator", "container", "demo"}},
+	{serverGroup, []string{"start", "stop", "broker", "coordinator", "registry", "container", "demo"}},
 	{"See how a cluster is:", []string{"console", "cluster", "doctor", "explain", "verify"}},
 	{"Work with a cluster:", []string{"topic", "partition", "group", "config", "produce", "consume", "tier", "standby", "znode", "roll"}},
 	{"Other commands:", []string{"tool", "completion", "help"}},

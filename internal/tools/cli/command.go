@@ -22,7 +22,7 @@ import (
 func Commands() []*cobra.Command {
 	return StrictFlags(
 		clusterCommand(), topicCommand(), partitionCommand(), groupCommand(), configCommand(), znodeCommand(), produceCommand(),
-		consumeCommand(), tierCommand(), standbyCommand(), doctorCommand(), rollCommand(), consoleCommand(),
+		consumeCommand(), tierCommand(), standbyCommand(), doctorCommand(), rollCommand(), consoleCommand(), registryCommand(),
 	)
 }
 
