@@ -18,6 +18,8 @@ type message struct {
 	name       string // in full
 	descriptor *descriptorpb.DescriptorProto
 	fields     []*field // with its extensions
+	isEntry    bool     // of a map
+	isUsed     bool     // an entry whose field has been seen
 }
 
 type field struct {
@@ -47,7 +49,7 @@ func (s *Schema) CannotRead(writer format.Schema) []string {
 			groups[f.message] = groups[f.message] || isGroup(f.FieldDescriptorProto)
 		}
 		switch {
-		case m.isEntry() || groups[m]: // its field decides
+		case m.isEntry || groups[m]: // its field decides
 		case own[m.name] == nil:
 			c.refuse("the reader lacks the message %s", m.name)
 		default:
@@ -114,11 +116,12 @@ func (c *comparison) fields(name string, r, w *field) {
 		c.refuse("%s is %s for the reader, but %s for the writer", name, r.describeType(), w.describeType())
 	case r.message != nil && w.message != nil:
 		c.enqueue(r.message, w.message)
-	case r.family() == "string" || isRepeated(r.FieldDescriptorProto) == isRepeated(w.FieldDescriptorProto):
-	case isRepeated(w.FieldDescriptorProto) && (r.hasLabel() || w.isPacked()):
-		c.refuse("%s is repeated for the writer, but a single number for the reader", name)
-	case isRepeated(r.FieldDescriptorProto) && w.hasLabel():
-		c.refuse("%s is repeated for the reader, but an optional or required number for the writer", name)
+	case r.family() == "string" || r.GetLabel() == w.GetLabel():
+	case r.hasLabel() && w.hasLabel():
+		c.refuse("%s is a number that is %s for the reader, but %s for the writer", name,
+			protoreflect.Cardinality(r.GetLabel()), protoreflect.Cardinality(w.GetLabel()))
+	case isRepeated(w.FieldDescriptorProto) && w.isPacked():
+		c.refuse("%s is a single number for the reader, but a packed list for the writer", name)
 	}
 }
 
@@ -145,7 +148,7 @@ func (f *field) describeType() string {
 	switch {
 	case isGroup(f.FieldDescriptorProto):
 		return "a group"
-	case f.message != nil && f.message.isEntry():
+	case f.message != nil && f.message.isEntry:
 		return "a map"
 	case f.message != nil:
 		return "the message " + f.message.name
@@ -153,9 +156,9 @@ func (f *field) describeType() string {
 	return strings.TrimPrefix(typeOf(f.FieldDescriptorProto), ".")
 }
 
-// hasLabel reports whether the text of a single field says optional or required.
+// hasLabel reports whether the text of a field says optional, required or repeated.
 func (f *field) hasLabel() bool {
-	return f.GetProto3Optional() || f.proto2 && f.OneofIndex == nil
+	return isRepeated(f.FieldDescriptorProto) || f.GetProto3Optional() || f.proto2 && f.OneofIndex == nil
 }
 
 func (f *field) isPacked() bool {
@@ -165,8 +168,8 @@ func (f *field) isPacked() bool {
 	return hasOption(f.Options, "packed", "true") || !f.proto2 && !hasOption(f.Options, "packed", "false")
 }
 
-func (m *message) isEntry() bool {
-	return m.descriptor.GetOptions().GetMapEntry() || hasOption(m.descriptor.Options, "map_entry", "true")
+func isEntry(m *descriptorpb.DescriptorProto) bool {
+	return len(m.Field) == 2 && len(m.ExtensionRange) == 0 && (m.GetOptions().GetMapEntry() || hasOption(m.Options, "map_entry", "true"))
 }
 
 func (m *message) byNumber() map[int32]*field {

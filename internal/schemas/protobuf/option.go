@@ -222,17 +222,17 @@ func floatLiteral(value float64, bits int) string {
 	if math.IsInf(value, 0) || math.IsNaN(value) {
 		return strings.ToLower(strings.TrimPrefix(fmt.Sprint(value), "+"))
 	}
-	text := strconv.FormatFloat(value, 'g', -1, bits)
+	text := word(strconv.FormatFloat(value, 'g', -1, bits))
 	if !strings.ContainsAny(text, ".e") {
 		text += ".0"
 	}
 	return text
 }
 
-// word returns an identifier or a number as it is. Any other text from a descriptor gets quotes.
+// word returns an identifier or a number. Any other text from a descriptor gets quotes.
 func word(text string) string {
 	if _, err := strconv.ParseFloat(text, 64); err == nil || isName(text) {
-		return text
+		return strings.ReplaceAll(text, "+", "") // the parser of Java's clients fails at 1e+10
 	}
 	return quote(text)
 }

@@ -66,8 +66,8 @@ func (p *printer) bodyOf(m *descriptorpb.DescriptorProto, node ast.Node) body {
 	for _, field := range fieldsOf(m) {
 		name := field.GetTypeName()[strings.LastIndexByte(field.GetTypeName(), '.')+1:]
 		i, found := indexes[name]
-		// The clients that send a descriptor count the entries of maps when they number a message. So an entry stays
-		// a message of its own in the stored text, and two schemas differ if that shifts the index of another one.
+		// Python's serializer counts the entries of maps when it numbers a message. So the entry of a descriptor stays
+		// a message in the stored text, and two schemas differ if that shifts the index of another message.
 		mayBeMap := p.syntax != nil || p.sorted && (!p.keepsOrder || i > lastDeclared)
 		if found && (isGroup(field) || mayBeMap && isMap(field, m.NestedType[i])) {
 			b.inlined[field] = m.NestedType[i]
@@ -98,7 +98,7 @@ func addTypeNodes(nodes map[string]ast.Node, declarations []ast.Node) {
 
 // isMap reports whether map<K, V> says all about a field and its message.
 func isMap(field *descriptorpb.FieldDescriptorProto, entry *descriptorpb.DescriptorProto) bool {
-	if !entry.GetOptions().GetMapEntry() || len(entry.Field) != 2 || len(entry.NestedType)+len(entry.EnumType)+len(entry.Extension) > 0 {
+	if !entry.GetOptions().GetMapEntry() || !isEntry(entry) || len(entry.NestedType)+len(entry.EnumType)+len(entry.Extension) > 0 {
 		return false
 	}
 	key, value := entry.Field[0], entry.Field[1]
@@ -190,9 +190,9 @@ func (p *printer) field(b body, field *descriptorpb.FieldDescriptorProto) {
 	}
 }
 
-// fieldOptions ends with default and json_name, which a descriptor has outside of the options.
+// fieldOptions includes default and json_name, which a descriptor has outside of the options.
 func (p *printer) fieldOptions(field *descriptorpb.FieldDescriptorProto) []option {
-	options := p.optionsOf(field.Options)
+	var options []option
 	if field.DefaultValue != nil {
 		value := word(field.GetDefaultValue())
 		switch field.GetType() {
@@ -206,8 +206,10 @@ func (p *printer) fieldOptions(field *descriptorpb.FieldDescriptorProto) []optio
 	if field.JsonName != nil && (!p.sorted || field.GetJsonName() != jsonName(field.GetName())) {
 		options = append(options, option{name: "json_name", scalar: quote(field.GetJsonName())})
 	}
-	last := []string{"default", "json_name"}
-	slices.SortStableFunc(options, func(a, b option) int { return slices.Index(last, a.name) - slices.Index(last, b.name) })
+	if options = p.optionsOf(field.Options, options...); !p.sorted {
+		last := []string{"default", "json_name"}
+		slices.SortStableFunc(options, func(a, b option) int { return slices.Index(last, a.name) - slices.Index(last, b.name) })
+	}
 	return options
 }
 

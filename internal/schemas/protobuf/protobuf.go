@@ -25,18 +25,12 @@ import (
 	"understudy/internal/schemas/format"
 )
 
-const (
-	textBytesMax  = 1 << 20 // of a schema that is being registered, in each of its forms
-	totalBytesMax = 8 << 20 // of any schema together with its references
-	nameBytesMax  = 512     // of a type, with its package and the messages around it
-	depthMax      = 31      // of messages, maps and the values of options together; protoc allows as many messages
-)
-
 // Schema is a format.Schema.
 type Schema struct {
 	text, normalized, serialized string
 
-	// identity is the hash of what Equivalent compares. plainIdentity is that without custom options.
+	// identity is the hash of what Equivalent compares. plainIdentity is that without custom options,
+	// and only a descriptor has it.
 	identity, plainIdentity [sha256.Size]byte
 	fromDescriptor          bool
 
@@ -82,19 +76,15 @@ func reprint(text string, references []format.Source, strict bool) (imports *sco
 		return nil, nil, "", errEditions
 	}
 	written := proto.CloneOf(root.descriptor)
+	if root.syntax == nil {
+		dropOptions(root.descriptor)
+	}
 	imports.add(root)
 	if err := cmp.Or(root.flaw, root.err); strict && err != nil {
 		return nil, nil, "", err
 	}
 	printed, err = printFile(written, style{bytesMax: bytesMax(strict), syntax: root.syntax, types: imports.types()})
 	return imports, root, printed, err
-}
-
-func bytesMax(strict bool) int {
-	if strict {
-		return textBytesMax
-	}
-	return totalBytesMax
 }
 
 // derive fills in all but the text.
@@ -110,17 +100,21 @@ func (s *Schema) derive(imports *scope, root *file, bytesMax int) error {
 		})
 	}
 	identity, err := printFile(resolved, style{bytesMax: totalBytesMax, sorted: true, keepsOrder: true})
-	plain, plainErr := printFile(resolved, style{bytesMax: totalBytesMax, sorted: true, keepsOrder: true, plain: true})
+	if s.fromDescriptor && err == nil {
+		var plain string
+		plain, err = printFile(resolved, style{bytesMax: totalBytesMax, sorted: true, keepsOrder: true, plain: true})
+		s.plainIdentity = sha256.Sum256([]byte(plain))
+	}
 	normalized, normalizedErr := printFile(resolved, style{bytesMax: bytesMax, sorted: true})
-	if err := cmp.Or(normalizedErr, err, plainErr); err != nil {
-		return fmt.Errorf("with full names: %w", err)
+	if err := cmp.Or(normalizedErr, err, checkText(normalized)); err != nil {
+		return fmt.Errorf("in its normal form: %w", err)
 	}
 	resolved.Name = new("default") // as in Confluent's registry
 	serialized, err := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(resolved)
 	if base64.StdEncoding.EncodedLen(len(serialized)) > bytesMax {
 		return fmt.Errorf("as a descriptor: %w", errTooLong(bytesMax))
 	}
-	s.identity, s.plainIdentity = sha256.Sum256([]byte(identity)), sha256.Sum256([]byte(plain))
+	s.identity = sha256.Sum256([]byte(identity))
 	s.normalized, s.serialized = normalized, base64.StdEncoding.EncodeToString(serialized)
 	return err
 }
@@ -178,10 +172,6 @@ func load(text string, references []format.Source) (*scope, *file, error) {
 		imports.add(referred)
 	}
 	return imports, root, nil
-}
-
-func errTooLong(bytesMax int) error {
-	return fmt.Errorf("the schema has more than %d MiB", bytesMax>>20)
 }
 
 // compareBools sorts false before true.

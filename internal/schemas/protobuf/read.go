@@ -29,10 +29,7 @@ type file struct {
 	err      error                       // why its data cannot be decoded
 }
 
-var (
-	errTooDeep  = fmt.Errorf("messages and options are nested more than %d levels deep", depthMax)
-	errEditions = errors.New("editions are not supported: use proto2 or proto3")
-)
+var errEditions = errors.New("editions are not supported: use proto2 or proto3")
 
 // IsDescriptor reports whether a schema is a descriptor in base64, and not the text of a .proto file.
 func IsDescriptor(text string) bool {
@@ -101,61 +98,20 @@ func readText(name, text string) (*file, error) {
 }
 
 func parseSyntax(name, text string) (_ *ast.FileNode, err error) {
-	// Version 0.14.1 of the parser panics on some malformed texts.
+	// Version 0.14.1 of the parser panics if a range of extensions lacks its semicolon.
 	defer func() {
-		if recover() != nil {
-			err = errors.New("the schema has a syntax error")
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("%s: syntax error: %v", name, cause)
 		}
 	}()
+	if err := checkText(text); err != nil {
+		return nil, err
+	}
 	tree, err := parser.Parse(name, strings.NewReader(text), reporter.NewHandler(nil))
 	if err != nil {
 		return nil, err
 	}
-	if exceeds(tree, depthMax) {
-		return nil, errTooDeep
-	}
-	return tree, nil
-}
-
-// exceeds reports whether a node has more levels than are left. It counts each spelling of the same thing alike.
-func exceeds(node ast.Node, left int) bool {
-	switch node := node.(type) {
-	case *ast.MessageNode, *ast.GroupNode, *ast.MapFieldNode, *ast.MessageLiteralNode:
-		left--
-	case *ast.OptionNode:
-		left -= len(node.Name.Parts) - 1
-	}
-	if parent, ok := node.(ast.CompositeNode); ok && left >= 0 {
-		for _, child := range parent.Children() {
-			if exceeds(child, left) {
-				return true
-			}
-		}
-	}
-	return left < 0
-}
-
-// checkNames refuses the names of types that are too long, or that m has twice.
-func checkNames(name string, bytes int, m *descriptorpb.DescriptorProto) error {
-	if bytes > nameBytesMax {
-		return fmt.Errorf("the full name of %.40q has more than %d bytes", name, nameBytesMax)
-	}
-	seen := map[string]bool{}
-	check := func(name string, inner *descriptorpb.DescriptorProto) error {
-		if seen[name] {
-			return fmt.Errorf("the type %.200s is defined twice", name)
-		}
-		seen[name] = true
-		return checkNames(name, bytes+1+len(name), inner)
-	}
-	var err error
-	for _, nested := range m.GetNestedType() {
-		err = cmp.Or(err, check(nested.GetName(), nested))
-	}
-	for _, enum := range m.GetEnumType() {
-		err = cmp.Or(err, check(enum.GetName(), nil))
-	}
-	return err
+	return tree, checkSyntax(tree, depthMax)
 }
 
 // topLevel returns the declarations of a file as if they were those of a message.

@@ -21,6 +21,17 @@ func relaxed(f *file) *descriptorpb.FileDescriptorProto {
 	return copied
 }
 
+// dropOptions makes protodesc take a descriptor if it takes the same file as a text, whose options it does not see.
+func dropOptions(f *descriptorpb.FileDescriptorProto) {
+	f.Options = nil
+	eachMessage(topLevel(f), func(m *descriptorpb.DescriptorProto) {
+		m.Options = nil
+		for _, field := range fieldsOf(m) {
+			field.Options = nil
+		}
+	})
+}
+
 func relaxScope(scope *descriptorpb.DescriptorProto) {
 	scope.ReservedName, scope.ReservedRange = nil, nil
 	taken := map[string]bool{}

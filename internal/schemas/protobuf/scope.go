@@ -46,6 +46,7 @@ func (s *scope) add(f *file) {
 	home := s.top.enter(f.descriptor.GetPackage())
 	home.declare(f, topLevel(f.descriptor))
 	s.resolve(f, home, topLevel(f.descriptor))
+	f.flaw = cmp.Or(f.flaw, checkExtensions(f.descriptor))
 	for _, service := range f.descriptor.Service {
 		for _, method := range service.Method {
 			s.qualify(f, home, method.InputType)
@@ -99,7 +100,7 @@ func (y *symbol) declare(f *file, m *descriptorpb.DescriptorProto) {
 	}
 	for _, nested := range m.NestedType {
 		member := y.addMember(nested.GetName(), f)
-		member.message = &message{name: member.name[1:], descriptor: nested}
+		member.message = &message{name: member.name[1:], descriptor: nested, isEntry: isEntry(nested)}
 		f.messages = append(f.messages, member.message)
 		member.declare(f, nested)
 	}
@@ -167,6 +168,12 @@ func (s *scope) resolve(f *file, within *symbol, m *descriptorpb.DescriptorProto
 		if isNamed(descriptor) {
 			found := need(descriptor.TypeName, descriptor)
 			one.message, one.unknown = found.message, found.file == nil
+			if entry := found.message; entry != nil && entry.isEntry && f.flaw == nil {
+				if entry.isUsed {
+					f.flaw = fmt.Errorf("%s is the entry of a map, but two fields have it as their type", entry.name)
+				}
+				entry.isUsed = true
+			}
 			if descriptor.Type == nil && found.message != nil {
 				descriptor.Type = descriptorpb.FieldDescriptorProto_TYPE_MESSAGE.Enum()
 			} else if descriptor.Type == nil && !one.unknown {
@@ -187,6 +194,25 @@ func (s *scope) resolve(f *file, within *symbol, m *descriptorpb.DescriptorProto
 			s.resolve(f, member, nested)
 		}
 	}
+}
+
+// checkExtensions refuses two extensions of a message that have the same number. protodesc checks only fields.
+func checkExtensions(f *descriptorpb.FileDescriptorProto) (err error) {
+	type place struct {
+		extendee string
+		number   int32
+	}
+	taken := map[place]bool{}
+	eachMessage(topLevel(f), func(m *descriptorpb.DescriptorProto) {
+		for _, extension := range m.Extension {
+			at := place{extension.GetExtendee(), extension.GetNumber()}
+			if taken[at] && err == nil {
+				err = fmt.Errorf("%.200s has two extensions with the number %d", at.extendee, at.number)
+			}
+			taken[at] = true
+		}
+	})
+	return err
 }
 
 // importNeeds adds the imports that a file lacks, because the compilers of clients insist on them.
