@@ -14,7 +14,7 @@ import (
 
 const (
 	depthMax     = 1000 // of a schema's JSON, as in Java; a record within a record takes three levels
-	nameBytesMax = 1000 // with the namespace, which every type within it repeats in memory
+	nameBytesMax = 1000 // also with its namespace, so that a step takes little time
 	// stepsMax bounds the check of a schema's defaults, and a comparison. A step is about one type, field or symbol.
 	stepsMax = 2_000_000
 )

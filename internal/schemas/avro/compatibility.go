@@ -8,7 +8,7 @@ import (
 
 const (
 	problemsMax = 10
-	pairsMax    = 10_000 // within each other; two circles of types make long chains
+	levelsMax   = 10_000 // of named types within each other; two circles of types make long chains
 )
 
 // promotions has the other kinds that a reader's kind can read.
@@ -44,7 +44,7 @@ func cannotRead(reader, writer *Type) (reasons []string) {
 		problems = c.compare(reader, writer)
 	}
 	if c.steps > stepsMax {
-		return []string{"the schemas cannot be compared: they have too many types that refer to each other"}
+		return []string{"the schemas cannot be compared: they have too many combinations of types"}
 	}
 	for _, p := range problems {
 		if p.field != "" {
@@ -57,7 +57,7 @@ func cannotRead(reader, writer *Type) (reasons []string) {
 
 // spend reports whether the comparison can continue. After that, no result counts.
 func (c *comparison) spend(steps int) bool {
-	if c.steps += steps; c.depth > pairsMax {
+	if c.steps += steps; c.depth > levelsMax {
 		c.steps += stepsMax
 	}
 	return c.steps <= stepsMax

@@ -272,15 +272,23 @@ func (p *parser) name(text, space string) name {
 	if dot := strings.LastIndexByte(text, '.'); dot >= 0 {
 		space, text = text[:dot], text[dot+1:]
 	}
-	if len(space)+len(text) >= nameBytesMax {
-		p.fail("the name %.100q has more than %d bytes with its namespace", text, nameBytesMax)
+	if !p.checkLength(text, space) {
 		return name{}
 	}
 	return name{space, text}
 }
 
+func (p *parser) checkLength(text, space string) bool {
+	fits := len(space)+len(text) <= nameBytesMax
+	if !fits {
+		p.fail("the name %.100q has more than %d bytes, with its namespace if it has one", text, nameBytesMax)
+	}
+	return fits
+}
+
 // checkName follows the specification, as Confluent's registry does. By default, Java also takes other letters.
 func (p *parser) checkName(text string) {
+	p.checkLength(text, "")
 	valid := text != ""
 	for i, r := range text {
 		valid = valid && r <= unicode.MaxASCII && (r == '_' || unicode.IsLetter(r) || i > 0 && unicode.IsDigit(r))
@@ -295,6 +303,7 @@ func (p *parser) aliases(tree *jsontree.Object) (aliases []string) {
 	items, isList := value.([]any)
 	for _, item := range items {
 		if alias, isText := item.(string); isText {
+			p.checkLength(alias, "")
 			aliases = append(aliases, alias)
 		}
 	}

@@ -20,7 +20,8 @@ type keywords = map[string]any
 // generator takes all its parts from short lists, so that documents often fit schemas.
 type generator struct {
 	*rand.Rand
-	modern bool // draft 2020-12, or else 7
+	modern     bool  // draft 2020-12, or else 7
+	favourites []int // a pair of schemas mostly has a few keywords, so that these meet
 }
 
 func (g generator) pick(values ...any) any { return values[g.IntN(len(values))] }
@@ -71,7 +72,7 @@ func (g generator) addKeyword(s keywords, depth int) {
 		func() { s["enum"] = []any{g.value(1), g.value(2), g.value(0)}[:1+g.IntN(3)] },
 		func() { s["const"] = g.value(1) },
 		func() {
-			s[g.pick("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum").(string)] = g.pick(-1, 0, 0.5, 1, 2, 2.5)
+			s[g.pick("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum").(string)] = g.pick(0, 0.5, 1, 1.5)
 		},
 		func() { s["multipleOf"] = g.pick(0.5, 1, 1.5, 2, 4) },
 		func() { s[g.pick("min", "max").(string)+g.pick("Length", "Items", "Properties").(string)] = g.IntN(3) },
@@ -87,6 +88,7 @@ func (g generator) addKeyword(s keywords, depth int) {
 		properties := func() { s["properties"] = keywords{g.name(): one(), g.name(): one()} }
 		choices = append(choices, properties, properties, properties,
 			func() { s["patternProperties"] = keywords{pattern(): one(), pattern(): one()} },
+			func() { s["patternProperties"], s["additionalProperties"] = keywords{pattern(): one()}, one() },
 			func() {
 				s[g.pick("additionalProperties", "items", "items", "contains", "propertyNames").(string)] = one()
 			},
@@ -104,7 +106,11 @@ func (g generator) addKeyword(s keywords, depth int) {
 			func() { s["contains"], s[g.pick("minContains", "maxContains").(string)] = one(), g.IntN(3) },
 		)
 	}
-	choices[g.IntN(len(choices))]()
+	choice := g.favourites[g.IntN(len(g.favourites))]
+	if choice >= len(choices) || g.IntN(5) == 0 {
+		choice = g.IntN(len(choices))
+	}
+	choices[choice]()
 }
 
 // subschemas returns the objects of a schema that can take keywords.
@@ -134,6 +140,7 @@ func subschemas(tree any) (all []keywords) {
 
 // related returns two schemas that differ in a few keywords.
 func (g generator) related() (texts [2]string) {
+	g.favourites = g.Perm(29)[:1+g.IntN(4)]
 	root := keywords{}
 	for range 1 + g.IntN(3) {
 		g.addKeyword(root, 2)
