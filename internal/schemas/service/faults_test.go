@@ -105,7 +105,7 @@ func playFaults(t *testing.T, rounds int) {
 	s := newStage(t, understudy.Config{Brokers: 3, Properties: map[string]string{"log.cleaner.backoff.ms": "20"}})
 	// A start has to read the topic within delete.retention.ms, like every consumer of a compacted topic.
 	s.createTopic(1, map[string]string{
-		"cleanup.policy": "compact", "segment.bytes": "4000", "delete.retention.ms": "1000", "min.cleanable.dirty.ratio": "0", "min.insync.replicas": "2",
+		"cleanup.policy": "compact", "segment.bytes": "4000", "delete.retention.ms": "3000", "min.cleanable.dirty.ratio": "0", "min.insync.replicas": "2",
 	})
 	l := &ledger{t: t, schemas: map[int]string{}, versions: map[string]answer{}, progress: make(chan struct{})}
 	var instances [2]atomic.Pointer[instance]
@@ -132,7 +132,10 @@ func playFaults(t *testing.T, rounds int) {
 		l.awaitProgress()
 		send()
 	}
-	replace := func(n int) { must.NoError(t, instances[n].Swap(s.start(networks[n].option())).Close()) }
+	replace := func(n int) {
+		must.NoError(t, instances[n].Swap(s.start(networks[n].option())).Close())
+		must.NoError(t, instances[n].Load().Ready(ctx))
+	}
 	faults := []func(instance int){
 		func(n int) { freeze(n, func() {}) },
 		func(n int) { freeze(n, func() { replace(n) }) },

@@ -340,3 +340,23 @@ func TestTakingOverFromAnotherRegistry(t *testing.T) {
 		t.Errorf("%d claims", claims)
 	}
 }
+
+func TestAStartReadsManyResponses(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, understudy.Config{})
+	s.createTopic(1, compacted)
+	var records []*kgo.Record
+	for id := 1; id <= 600; id++ {
+		records = append(records, &kgo.Record{
+			Topic: service.DefaultTopic, Key: fmt.Appendf(nil, `{"keytype":"SCHEMA","subject":"s%d","version":1,"magic":1}`, id),
+			Value: fmt.Appendf(nil, `{"id":%d,"schema":%q}`, id, schemaOf(strings.Repeat("x", 5000)+fmt.Sprint(id))),
+		})
+	}
+	harness.Produce(t, s.client, records[:100]...) // compressed
+	harness.Produce(t, harness.Client(t, s.Endpoints()[0].FranzGo(kgo.ProducerBatchCompression(kgo.NoCompression()))...), records[100:]...)
+	i := s.start()
+	if subjects := i.call("GET", "/subjects", "").body; strings.Count(subjects, "s") != len(records) {
+		t.Errorf("%.200s", subjects)
+	}
+	i.register("s", "a", len(records)+1)
+}

@@ -30,5 +30,6 @@
 //
 // The store sends nothing while it is idle. A request first asks the leader for the end of the topic, and concurrent
 // requests share that question. The store reads the topic again from its start if the topic was replaced or truncated,
-// or if compaction has removed records that it has not read: one of those may have been a tombstone.
+// or if compaction has removed records that it has not read: one of those may have been a tombstone. Like every consumer
+// of a compacted topic, it must finish such a pass within delete.retention.ms, by default a day.
 package store

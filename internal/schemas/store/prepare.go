@@ -82,8 +82,8 @@ func (s *Store) checkOtherRegistries(ctx context.Context, broker int32) error {
 	// Without this topic there is no group. Asking for a coordinator would create it, which is slow, and which fails
 	// on a single broker with Apache's defaults. A user who may not see the topic has to ask.
 	offsets, err := s.writer.describe(ctx, broker, offsetsTopic)
-	if err == nil && offsets == nil {
-		return nil
+	if (err != nil || offsets == nil) && !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return err
 	}
 	group, err := s.describeGroup(ctx, broker)
 	if err != nil {
