@@ -71,7 +71,7 @@ var deterministic = []string{
 	streaming + "cluster", streaming + "record", streaming + "messageset", streaming + "partition", streaming + "journal", streaming + "health", streaming + "compaction", streaming + "acl", streaming + "statemachine", streaming + "txn/lifecycle",
 	streaming + "group/classic", streaming + "group/consumer", streaming + "group/offsets", streaming + "group/records",
 	streaming + "group/kafka4", streaming + "balance", streaming + "commitlog/producers", streaming + "tiering/catalog", streaming + "standby/plan",
-	streaming + "admission", streaming + "commitlog/layout", streaming + "inquiry",
+	streaming + "admission", streaming + "commitlog/layout", streaming + "inquiry", "understudy/internal/schemas/catalog",
 }
 
 var impure = []string{"net", "os", "crypto/rand", "math/rand", "math/rand/v2", "os/exec", "syscall", "time/tzdata", "log/slog"}
@@ -155,7 +155,7 @@ func TestDependenciesHaveKnownLicences(t *testing.T) {
 }
 
 func licenceOf(dir string) string {
-	for _, file := range []string{"LICENSE", "LICENSE.txt", "LICENSE.md", "LICENCE", "COPYING"} {
+	for _, file := range []string{"LICENSE", "LICENSE.txt", "LICENSE.md", "LICENSE-BSD", "LICENCE", "COPYING"} {
 		text, err := os.ReadFile(filepath.Join(dir, file))
 		if err != nil {
 			continue

@@ -81,7 +81,7 @@ func TestUserWhoMaySeeOneTopic(t *testing.T) {
 	paths := []string{"/", "/topics", "/topics/plays", "/groups", "/brokers", "/brokers/1", "/elections", "/znodes/brokers/topics"}
 	for name, cluster := range map[string]admin.Connection{"on a server": {}, "with the profile of root": profile} {
 		t.Run(name, func(t *testing.T) {
-			address := local(s.console(Config{Address: everywhere, TLS: keys, Cluster: cluster, Changes: true}))
+			address := local(s.console(Config{Address: everywhere, TLS: keys, Cluster: cluster, Changes: true, SchemaRegistry: registryOfOne(t)}))
 			r := consoletest.NewReader(t, "http://"+address, trusting.Clone())
 			for _, path := range paths {
 				r.Sees(path, "Name Password").Lacks("secret")
@@ -99,6 +99,7 @@ func TestUserWhoMaySeeOneTopic(t *testing.T) {
 			r.Sees("/topics/secrets/records").Is(http.StatusNotFound, "you may not see it")
 			r.Sees("/group?id=secret-service").Is(http.StatusForbidden, "do not allow")
 			r.Sees("/znodes/").Is(http.StatusForbidden, "may alter the cluster")
+			r.Sees("/schemas").Is(http.StatusForbidden, "may alter the cluster")
 			r.Posts("/topics/plays/delete", "name", "plays").Is(http.StatusForbidden, "do not allow")
 			r.Posts("/topics/plays/records", "value", "mine").Is(http.StatusForbidden, "do not allow")
 			r.Posts("/logout").Is(http.StatusOK, "Name Password")

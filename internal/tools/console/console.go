@@ -1,7 +1,7 @@
-// Package console has pages about the brokers, topics, records, groups, ACLs, elections and znodes of a cluster. It asks
-// the brokers and the ensemble like any client, so it works with any cluster, and keeps nothing but the samples of its
-// charts. The pages are made here and work without JavaScript; with it, they follow every change. Their files are part
-// of the program, so they load nothing from the network.
+// Package console has pages about the brokers, topics, records, groups, schemas, ACLs, elections and znodes of a cluster.
+// It asks the brokers and the ensemble like any client, so it works with any cluster, and keeps nothing but the samples
+// of its charts. The pages are made here and work without JavaScript; with it, they follow every change. Their files are
+// part of the program, so they load nothing from the network.
 //
 // A viewer asks the cluster as one user. Its pages are made from one snapshot, whose parts are read again when
 // snapshot.due says so: the larger the cluster, the less often.
@@ -50,7 +50,7 @@ type Config struct {
 	TLS *keystore.TLS
 	// Name is on every page. Without it, pages have the beginning of the cluster's id.
 	Name string
-	// SchemaRegistry decodes records. It may be nil.
+	// SchemaRegistry decodes records, and has the subjects. It may be nil.
 	SchemaRegistry *schemaregistry.Client
 	// Changes lets users change the cluster, as far as its ACLs allow that.
 	Changes bool
@@ -128,6 +128,7 @@ type page struct {
 	User      string // who is logged in; "": nobody
 	MayLogIn  bool   // the cluster has users
 	Changes   bool
+	Schemas   bool      // there is a schema registry
 	Headline  *headline // nil: not known
 	Closed    plan.Role // "": the cluster is active
 	Body      any
@@ -165,6 +166,8 @@ func (c *console) routes(mux *http.ServeMux) {
 		"GET /brokers":                 {"brokers", showBrokers, clusterPart, []part{healthPart}},
 		"GET /brokers/{broker}":        {"broker", showBroker, clusterPart, []part{healthPart}},
 		"GET /acls":                    {"acls", showACLs, brokersPart, nil},
+		"GET /schemas":                 {"subjects", showSubjects, noPart, nil},
+		"GET /schema":                  {"subject", showSubject, noPart, nil},
 		"GET /standby":                 {"standby", showStandby, brokersPart, nil},
 		"GET /elections":               {"elections", showElections, clusterPart, nil},
 		"GET /znodes/{path...}":        {"znodes", showZnode, noPart, nil},
@@ -228,7 +231,7 @@ func fixed(name string) http.HandlerFunc {
 
 // write sends a page with its frame. viewer is nil for a reader who may see nothing.
 func (c *console) write(w http.ResponseWriter, status int, shown layout, viewer *viewer, p *page) {
-	p.Changes, p.Cluster = c.changes, c.name
+	p.Changes, p.Cluster, p.Schemas = c.changes, c.name, c.schemas != nil
 	if viewer != nil {
 		if running := viewer.get(context.Background()).brokers; running != nil { // the last answer holds while the brokers are down
 			p.ClusterID = running.Metadata.Cluster

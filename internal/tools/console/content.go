@@ -35,7 +35,7 @@ func newContent(data []byte, size int) content {
 	default:
 		c.Kind, c.Text = "text", visibleText(string(data))
 		var laidOut bytes.Buffer
-		if (data[0] == '{' || data[0] == '[') && isShallow(data) && json.Indent(&laidOut, data, "", "  ") == nil {
+		if (data[0] == '{' || data[0] == '[') && isShallow(data, 16) && json.Indent(&laidOut, data, "", "  ") == nil {
 			c.Kind, c.Text = "JSON", visibleText(laidOut.String())
 		}
 	}
@@ -44,8 +44,7 @@ func newContent(data []byte, size int) content {
 
 // isShallow reports whether JSON can be laid out. The indentation grows with the square of the depth, so a megabyte
 // of brackets would need gigabytes.
-func isShallow(data []byte) bool {
-	const depthMax = 16
+func isShallow(data []byte, depthMax int) bool {
 	depth, quoted := 0, false
 	for i := 0; i < len(data) && depth <= depthMax; i++ {
 		switch c := data[i]; {

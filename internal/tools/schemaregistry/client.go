@@ -194,21 +194,30 @@ func (c *Client) withReferences(ctx context.Context, root source, seen map[strin
 	return append(sources, root), nil
 }
 
-// get asks one server after the other until one answers.
-func (c *Client) get(ctx context.Context, path string) (found source, err error) {
+func (c *Client) get(ctx context.Context, path string) (source, error) {
+	return ask(ctx, c, path, "schema", func(found source) bool { return found.Text != "" })
+}
+
+// ask asks one server after the other until one has a valid answer. kind names that answer in errors.
+func ask[T any](ctx context.Context, c *Client, path, kind string, valid func(T) bool) (found T, err error) {
 	for _, server := range c.servers {
-		if found, err = c.getFrom(ctx, server, path); !errors.Is(err, ErrOutage) {
+		var body []byte
+		if body, err = c.getFrom(ctx, server, path); err == nil {
+			if found = *new(T); json.Unmarshal(body, &found) != nil || !valid(found) {
+				err = fmt.Errorf("%w at %s answers with something that is no %s", ErrOutage, server.Host, kind)
+			}
+		}
+		if !errors.Is(err, ErrOutage) {
 			break
 		}
 	}
 	return found, err
 }
 
-func (c *Client) getFrom(ctx context.Context, server *url.URL, path string) (source, error) {
-	var found source
+func (c *Client) getFrom(ctx context.Context, server *url.URL, path string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(server.String(), "/")+path, nil)
 	if err != nil {
-		return found, errors.Unwrap(err) // without the address
+		return nil, errors.Unwrap(err) // without the address
 	}
 	request.Header.Set("Accept", "application/vnd.schemaregistry.v1+json, application/json")
 	if c.token != "" {
@@ -216,22 +225,26 @@ func (c *Client) getFrom(ctx context.Context, server *url.URL, path string) (sou
 	}
 	response, err := c.http.Do(request)
 	if err != nil {
-		return found, fmt.Errorf("%w at %s does not answer: %w", ErrOutage, server.Host, errors.Unwrap(err))
+		return nil, fmt.Errorf("%w at %s does not answer: %w", ErrOutage, server.Host, errors.Unwrap(err))
 	}
 	defer func() { _ = response.Body.Close() }() // it was only read
 	switch response.StatusCode {
 	case http.StatusOK:
 	case http.StatusNotFound:
-		return found, fmt.Errorf("%w: the schema registry at %s does not know it", ErrNoFit, server.Host)
+		return nil, fmt.Errorf("%w: the schema registry at %s does not know it", ErrNoFit, server.Host)
 	case http.StatusUnauthorized:
-		return found, fmt.Errorf("%w at %s refuses the login: set basic.auth.user.info or bearer.auth.token", ErrOutage, server.Host)
+		return nil, fmt.Errorf("%w at %s refuses the login: set basic.auth.user.info or bearer.auth.token", ErrOutage, server.Host)
 	case http.StatusForbidden:
-		return found, fmt.Errorf("the schema registry at %s does not let this user read it", server.Host)
+		return nil, fmt.Errorf("the schema registry at %s does not let this user read it", server.Host)
 	default:
-		return found, fmt.Errorf("%w at %s answers with status %d", ErrOutage, server.Host, response.StatusCode)
+		return nil, fmt.Errorf("%w at %s answers with status %d", ErrOutage, server.Host, response.StatusCode)
 	}
-	if json.NewDecoder(io.LimitReader(response.Body, responseBytesMax)).Decode(&found) != nil || found.Text == "" {
-		return found, fmt.Errorf("%w at %s answers with something that is no schema", ErrOutage, server.Host)
+	body, err := io.ReadAll(io.LimitReader(response.Body, responseBytesMax+1))
+	if err != nil {
+		return nil, fmt.Errorf("%w at %s does not answer: %w", ErrOutage, server.Host, err)
 	}
-	return found, nil
+	if len(body) > responseBytesMax {
+		return nil, fmt.Errorf("%w at %s answers with more than %d bytes", ErrOutage, server.Host, responseBytesMax)
+	}
+	return body, nil
 }

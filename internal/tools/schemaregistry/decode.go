@@ -76,17 +76,33 @@ func (c *Client) Value(ctx context.Context, record *kgo.Record) (*Decoded, error
 	return c.decode(ctx, record, record.Value, "value")
 }
 
-func (c *Client) decode(ctx context.Context, record *kgo.Record, data []byte, part string) (*Decoded, error) {
-	if c == nil || data == nil {
-		return nil, nil
+// NamesSchema reports whether the key or the value of a record seems to name a schema.
+func NamesSchema(record *kgo.Record) bool {
+	_, _, key := idOf(record, record.Key, "key")
+	_, _, value := idOf(record, record.Value, "value")
+	return key || value
+}
+
+// idOf finds the id of a key or a value, before its data or in a header.
+func idOf(record *kgo.Record, data []byte, part string) (id schemaID, payload []byte, named bool) {
+	if data == nil {
+		return id, nil, false
 	}
-	id, payload, named := cutID(data)
+	id, payload, named = cutID(data)
 	for _, header := range record.Headers { // the last one counts
 		if header.Key == "__"+part+"_schema_id" {
 			id, payload, named = cutID(header.Value)
 			payload = slices.Concat(payload, data) // the header has the message indexes, too
 		}
 	}
+	return id, payload, named
+}
+
+func (c *Client) decode(ctx context.Context, record *kgo.Record, data []byte, part string) (*Decoded, error) {
+	if c == nil {
+		return nil, nil
+	}
+	id, payload, named := idOf(record, data, part)
 	if !named {
 		return nil, nil
 	}
