@@ -1,5 +1,8 @@
 package config
 
+// SchemaRegistryKey is the setting with which brokers tell tools of a schema registry.
+const SchemaRegistryKey = "understudy.schema.registry.url"
+
 // brokerKeys holds, in order, every broker key of Kafka 3.9 and of its authorizer, and our own
 // keys, which begin with understudy. Names, types, defaults and bounds are Kafka's, with one
 // exception: the default session timeout is 3 s (Kafka: 18 s), because a paused broker is replaced
@@ -340,6 +343,7 @@ var brokerKeys = index([]key{
 	{"understudy.remote.delete.delay.ms", Long, "86400000", atLeast(0), readOnly, supported, "How long deleted records stay in tiered storage, so that they can be restored."},
 	{"understudy.remote.read.memory.bytes", Long, "268435456", atLeast(1 << 20), readOnly, supported, "The memory for all reads from tiered storage."},
 	{unsignedTokensKey, Bool, "false", nil, readOnly, supported, "Only for tests: OAUTHBEARER without public keys accepts unsigned tokens, so every client can log in as any user."},
+	{SchemaRegistryKey, String, unset, nil, readOnly, supported, "The URL of a schema registry without a login. The broker only reports it, so that the commands consume and console decode records with it."},
 	{"understudy.service.address.command", String, unset, nil, readOnly, supported, "A program that moves a service address in a cloud. It gets two more arguments: take or release, and the address."},
 	{"understudy.service.address.command.timeout.ms", Int, "10000", atLeast(1), readOnly, supported, "How long that program may run."},
 	{"understudy.service.address.listener", String, unset, nil, readOnly, supported, "The listener whose IP address belongs to the cluster. While this broker is down, another one holds the address and refuses its clients. Linux only."},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"path/filepath"
 	"strings"
 	"time"
@@ -37,7 +38,7 @@ reach, everybody logs in as a user of the cluster, with TLS: the client properti
 			}
 			config.Cluster = to
 			config.Name = cmp.Or(config.Name, clusterName(t.cluster, to))
-			if config.SchemaRegistry, err = schemaregistry.New(registry, to.Properties); err != nil {
+			if config.SchemaRegistry, err = consoleRegistry(cmd.Context(), registry, to); err != nil {
 				return err
 			}
 			if path := to.Properties["ssl.keystore.location"]; path != "" {
@@ -51,8 +52,28 @@ reach, everybody logs in as a user of the cluster, with TLS: the client properti
 	cmd.Flags().BoolVar(&config.Changes, "changes", false, "let the pages change the cluster, as far as its ACLs allow that")
 	cmd.Flags().StringVar(&config.Name, "name", "", "the name of the cluster on every page; default: the profile, or the first address")
 	cmd.Flags().StringVar(&registry, "schema-registry", "",
-		"the URL of a schema registry, for records in Avro, Protobuf and JSON Schema; default: schema.registry.url of the profile")
+		"the URL of a schema registry, for records in Avro, Protobuf and JSON Schema; default: schema.registry.url of the profile, "+
+			"or the one that the brokers report; none: no registry")
 	return cmd
+}
+
+// consoleRegistry returns the registry of the flag, of the client properties, or of the brokers. The console also starts
+// while they are down, so it asks them only briefly.
+func consoleRegistry(ctx context.Context, flag string, to admin.Connection) (*schemaregistry.Client, error) {
+	if flag == noRegistry {
+		return nil, nil
+	}
+	if named, err := schemaregistry.New(flag, to.Properties); named != nil || err != nil {
+		return named, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	var reported *schemaregistry.Client
+	if client, err := to.ConnectUntil(ctx, io.Discard); err == nil { // the pages say why the brokers do not answer
+		defer client.Close()
+		reported, _ = admin.FindSchemaRegistry(ctx, client) // without it, a page of records names the flag
+	}
+	return reported, nil
 }
 
 // clusterName returns the name of a profile or file, or the first address.

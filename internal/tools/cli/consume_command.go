@@ -86,7 +86,8 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 	flags.BoolVarP(&r.verbose, "verbose", "v", false, "also print time, partition, offset and key")
 	flags.BoolVar(&r.headers, "headers", false, "also print headers")
 	flags.StringVarP(&r.format, "format", "f", "", "print each record in this form")
-	flags.StringVar(&r.registry, "schema-registry", "", "the URL of a schema registry; prints Avro, Protobuf and JSON Schema as JSON")
+	flags.StringVar(&r.registry, "schema-registry", "", "the URL of a schema registry; prints Avro, Protobuf and JSON Schema as JSON; "+
+		"default: the one that the brokers report; none: print the records as they are stored")
 	return cmd
 }
 
@@ -287,7 +288,17 @@ func (r *reading) printer(s *session) (*tools.RecordPrinter, error) {
 		return nil, err
 	}
 	printer.AsJSON = s.json
-	if r.registry != "" { // a URL in the client properties alone must not change what scripts get
+	switch r.registry {
+	case noRegistry:
+	case "": // a URL in the client properties alone must not change what scripts get
+		printer.FindRegistry = func(ctx context.Context) *schemaregistry.Client {
+			found, err := reportedRegistry(ctx, s.Client)
+			if err != nil && ctx.Err() == nil {
+				s.note("WARN: cannot find out whether the cluster has a schema registry, so records are printed as they are stored: %v", err)
+			}
+			return found
+		}
+	default:
 		if printer.Registry, err = schemaregistry.New(r.registry, s.to.Properties); err != nil {
 			return nil, err
 		}
@@ -298,6 +309,16 @@ func (r *reading) printer(s *session) (*tools.RecordPrinter, error) {
 		}
 	}
 	return printer, nil
+}
+
+// noRegistry is the value of --schema-registry that turns off the registry that the brokers report.
+const noRegistry = "none"
+
+// reportedRegistry does not let a broker that hangs hold up a command for long.
+func reportedRegistry(ctx context.Context, client *admin.Client) (*schemaregistry.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	return admin.FindSchemaRegistry(ctx, client)
 }
 
 // choose returns the partitions to read. It is an error if one of them does not exist.

@@ -220,6 +220,15 @@ func TestSchemaRegistry(t *testing.T) {
 	s.expect(consume+" --to-end", all)
 	s.expect(consume+" -g g -n 4", all)
 	s.expect("group show g", "READER a 0 4 4 0 ")
+	s.expect("consume a -n 1 -o json", `"valueEncoding":"base64"} ok$`)
+
+	reporting := newStageWith(t, 1, map[string]string{"understudy.schema.registry.url": registry.URL})
+	reporting.topic("a", 0, []int32{1})
+	reporting.must(reporting.client.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: []byte("\x00\x00\x00\x00\x2a\xc8\x01")}).FirstErr())
+	reporting.expect("consume a -n 1", `^{"id":100} ok$`)
+	reporting.expect("consume a -n 1 -o json --schema-registry none", `"valueEncoding":"base64"} ok$`)
+	t.Setenv(clusterVariable, s.Kafka()[0])
+
 	registry.Close()
 	s.expect(consume+" -g later", "^error: partition a-0, offset 0: .* does not answer")
 }

@@ -117,6 +117,9 @@ type RecordPrinter struct {
 	Undecoded                                int                    // how many keys and values were printed as they are stored, although they name a schema
 	Transactional                            bool                   // it has printed a record of a transaction
 	warnings                                 io.Writer
+
+	// FindRegistry sets Registry at the first record that seems to name a schema. It may be nil, and may return nil.
+	FindRegistry func(context.Context) *schemaregistry.Client
 }
 
 // NewRecordPrinter takes the properties of the formatter.
@@ -202,6 +205,9 @@ func (p *RecordPrinter) Print(ctx context.Context, record *kgo.Record) error {
 // because then another attempt can do better.
 func (p *RecordPrinter) decode(ctx context.Context, record *kgo.Record) (key, value *schemaregistry.Decoded, err error) {
 	const warningsMax = 10
+	if p.FindRegistry != nil && schemaregistry.NamesSchema(record) {
+		p.Registry, p.FindRegistry = p.FindRegistry(ctx), nil
+	}
 	key, keyErr := p.Registry.Key(ctx, record)
 	if errors.Is(keyErr, schemaregistry.ErrNoFit) { // a binary number looks as if it named a schema
 		keyErr = nil

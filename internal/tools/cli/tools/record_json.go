@@ -181,7 +181,7 @@ func storedBytes(shown any, encoding string) ([]byte, error) {
 	text, isText := shown.(string)
 	switch {
 	case encoding != "" && encoding != "base64":
-		return nil, fmt.Errorf("it was decoded from %q: print the records as they are stored", encoding)
+		return nil, fmt.Errorf("it was decoded from %q: print the records as they are stored, with consume --schema-registry none", encoding)
 	case shown == nil:
 		return nil, nil
 	case !isText:
