@@ -32,6 +32,7 @@ import (
 	"understudy/internal/process/config"
 	"understudy/internal/process/datadir"
 	"understudy/internal/process/faults"
+	"understudy/internal/schemas/service"
 	"understudy/internal/streaming/broker"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/standby/plan"
@@ -51,6 +52,9 @@ type Config struct {
 	Users map[string]string
 	// ZooKeeper is the client address of the ZooKeeper server, "localhost:0" if empty.
 	ZooKeeper string
+	// SchemaRegistry is the address of a schema registry with Confluent's interface, such as "localhost:0". If it is
+	// empty, there is none. Cluster.SchemaRegistry has its URL.
+	SchemaRegistry string
 	// Data is the directory for all data. Start creates it if it is missing. A cluster that starts
 	// with the directory of an earlier one has its data. Start returns an error if another
 	// value of Brokers, Tier or log.dirs would put records out of reach.
@@ -81,6 +85,9 @@ type Cluster struct {
 	lock        io.Closer                     // of the data directory
 	member      atomic.Pointer[member.Server] // of its latest start
 	outage      atomic.Bool                   // a fault has stopped the member
+
+	registryPort net.Listener     // nil without Config.SchemaRegistry
+	registry     *service.Service // nil until it runs
 
 	mu      sync.Mutex // held while a broker is killed or started
 	brokers []*broker.Broker
@@ -154,6 +161,9 @@ func (c *Cluster) start(ctx context.Context) error {
 	if c.credentials, err = newCredentials(&c.config, &c.listening); err != nil {
 		return err
 	}
+	if err := c.listenForRegistry(); err != nil {
+		return err
+	}
 	if err := c.startMember(ctx, c.config.ZooKeeper); err != nil {
 		return err
 	}
@@ -168,6 +178,9 @@ func (c *Cluster) start(ctx context.Context) error {
 		return err
 	}
 	c.settings = settings
+	if err := c.checkRegistry(); err != nil {
+		return err
+	}
 	config.Warn(c.config.Logger, warnings) // all brokers have the same
 	if missing == nil {
 		if err := present.Check(ctx, settings, zkclient.Config{Servers: c.ZooKeeper(), Dial: c.member.Load().Dial}); err != nil {
@@ -188,7 +201,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	for _, one := range c.brokers {
 		c.watchBroker(one)
 	}
-	return nil
+	return c.startRegistry()
 }
 
 // startMember starts the ZooKeeper server, and waits until it serves.
@@ -317,6 +330,7 @@ func (c *Cluster) brokerSettings(id int) (*config.Broker, []config.Warning, erro
 	if c.config.Tier != "" {
 		maps.Copy(values, config.TierInto(c.config.Tier))
 	}
+	c.announceRegistry(values)
 	maps.Copy(values, c.config.Properties)
 	if len(c.listening.advertised) > 0 { // the property can leave listeners out
 		values["advertised.listeners"] = generated["advertised.listeners"]
@@ -475,8 +489,8 @@ func (c *Cluster) Done() <-chan struct{} { return c.done }
 // Err returns the reason after Done is closed.
 func (c *Cluster) Err() error { return c.failure }
 
-// Stop shuts the cluster down: first the brokers, which transfer their leaderships, then the
-// ZooKeeper server. ctx limits the time. Further calls do nothing and return the result of the first.
+// Stop shuts the cluster down: first the schema registry, then the brokers, which transfer their leaderships,
+// then the ZooKeeper server. ctx limits the time. Further calls do nothing and return the result of the first.
 func (c *Cluster) Stop(ctx context.Context) error {
 	c.stopping.Do(func() { c.stopped = c.shutDown(ctx) })
 	return c.stopped
@@ -497,7 +511,7 @@ func (c *Cluster) shutDown(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.resumeAll()
-	var errs []error
+	errs := []error{c.stopRegistry()}
 	// One broker at a time, so that each can transfer its leaderships to those that still run. The
 	// first broker stops last.
 	for i := len(c.brokers) - 1; i >= 0; i-- {

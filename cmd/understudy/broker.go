@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/tools/cli"
 	"understudy/internal/tools/console"
+	"understudy/internal/tools/schemaregistry"
 )
 
 func brokerCommand() *cobra.Command {
@@ -47,12 +49,15 @@ func runBroker(ctx context.Context, options configured) error {
 		return err
 	}
 	showStatus("checks its logs, and connects to the ensemble")
-	return serveBroker(ctx, stop, settings, nil, logger, io.Discard)
+	return serveBroker(ctx, stop, settings, nil, "", logger, io.Discard)
 }
 
 // serveBroker runs a broker until a signal arrives. own is the member in the same process, or
-// nil; the broker ends if it fails. cues gets the lines of cues.go.
-func serveBroker(ctx context.Context, stop <-chan os.Signal, settings *config.Broker, own *member.Server, logger *slog.Logger, cues io.Writer) error {
+// nil; the broker ends if it fails. registryAddress is that of a schema registry in the process, or "". cues gets the
+// lines of cues.go.
+func serveBroker(
+	ctx context.Context, stop <-chan os.Signal, settings *config.Broker, own *member.Server, registryAddress string, logger *slog.Logger, cues io.Writer,
+) error {
 	starting, stop, cancel := interruptible(ctx, stop)
 	defer cancel()
 	running, err := server.StartBroker(starting, settings, logger)
@@ -68,13 +73,21 @@ func serveBroker(ctx context.Context, stop <-chan os.Signal, settings *config.Br
 	if own != nil {
 		whole, monitoring = dependOn(running, own), web.Monitoring(running, own)
 	}
+	whole, registryURL, err := addRegistry(whole, registryAddress, settings, running, logger)
+	if err != nil {
+		return err
+	}
 	page := console.Config{Address: settings.HTTPAddress, Ensemble: running.ZooKeeper(), TLS: keysOf(settings), Routes: monitoring}
+	if page.SchemaRegistry, err = schemaregistry.New(registryURL, nil); err != nil {
+		return errors.Join(err, stopWithin(logger, shutdownBound, whole))
+	}
 	serving, err := addPage(whole, page, logger)
 	if err != nil {
 		return err
 	}
 	role := announceRole(logger, running.Role(), false)
-	ready("kafka=%s id=%d cluster=%s data=%s%s", addresses(running.Endpoints()), running.ID(), running.ClusterID(), strings.Join(settings.LogDirs, ","), role)
+	ready("kafka=%s id=%d cluster=%s data=%s%s%s", addresses(running.Endpoints()), running.ID(), running.ClusterID(), strings.Join(settings.LogDirs, ","),
+		registryField(registryURL), role)
 	go keepProgramCached(ctx)
 	logger.Info(brokerStarted(running.ID()))
 	defer cueBroker(cues, running.ID()).Stop()

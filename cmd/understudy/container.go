@@ -76,6 +76,9 @@ func runContainer(ctx context.Context, role string, log logging) error {
 			broker.ZooKeeperTLS.Keys.KeyPEM = plan.EnsembleKey
 		}
 		config.Warn(logger, unused)
+		if err := checkContainerRegistry(plan.SchemaRegistry, broker); err != nil {
+			return err
+		}
 	}
 	if plan.Member != nil {
 		if member, unused, err = config.ParseZoo(plan.Member, false); err != nil {
@@ -85,11 +88,11 @@ func runContainer(ctx context.Context, role string, log logging) error {
 	}
 	switch {
 	case member == nil:
-		return serveBroker(ctx, stop, broker, nil, logger, os.Stdout)
+		return serveBroker(ctx, stop, broker, nil, plan.SchemaRegistry, logger, os.Stdout)
 	case broker == nil:
 		return serveMember(ctx, stop, member, logger, os.Stdout)
 	}
-	return serveBoth(ctx, stop, broker, member, logger)
+	return serveBoth(ctx, stop, broker, member, plan.SchemaRegistry, logger)
 }
 
 // variables returns the environment of the process.
@@ -117,7 +120,7 @@ func writeClientFiles(contents map[string]string, logger *slog.Logger) {
 
 // serveBoth runs a member and a broker in this process. The broker stops first, because it
 // transfers its leaderships through the ensemble.
-func serveBoth(ctx context.Context, stop <-chan os.Signal, settings *config.Broker, zoo *config.Zoo, logger *slog.Logger) (err error) {
+func serveBoth(ctx context.Context, stop <-chan os.Signal, settings *config.Broker, zoo *config.Zoo, registryAddress string, logger *slog.Logger) (err error) {
 	starting, stop, cancel := interruptible(ctx, stop)
 	defer cancel()
 	own, err := member.Start(starting, server.Member(zoo, logger))
@@ -135,7 +138,7 @@ func serveBoth(ctx context.Context, stop <-chan os.Signal, settings *config.Brok
 		}
 		return err
 	}
-	return serveBroker(ctx, stop, settings, own, logger, os.Stdout)
+	return serveBroker(ctx, stop, settings, own, registryAddress, logger, os.Stdout)
 }
 
 // dependent is a broker that cannot continue without the member in its process.

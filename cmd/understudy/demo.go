@@ -151,7 +151,7 @@ func (s *stage) play(ctx context.Context, next func() ([]byte, error), every tim
 		return fail(err)
 	}
 	s.say("3 coordinators and 3 brokers are running, each in a process of its own")
-	page, err := openPage(s.ZooKeeperConnect(), nil, nil)
+	page, err := openPage(s.ZooKeeperConnect(), "", nil, nil)
 	if err != nil {
 		return fail(err)
 	}

@@ -22,20 +22,21 @@ const fixtureBrokersMax = 100
 
 // fixtureOptions is the argument of the request start.
 type fixtureOptions struct {
-	Brokers       int
-	Settings      fixtureSettings
-	Topics        []fixtureTopic
-	Ports         []int // of the first listener
-	ZooKeeperPort int
-	Listeners     []fixtureListener
-	Users         map[string]string
+	Brokers        int
+	Settings       fixtureSettings
+	Topics         []fixtureTopic
+	Ports          []int // of the first listener
+	ZooKeeperPort  int
+	Listeners      []fixtureListener
+	Users          map[string]string
+	SchemaRegistry fixtureRegistry
 }
 
 // readFixtureOptions returns the cluster and the topics that a fixture begins with.
 func readFixtureOptions(text []byte) (understudy.Config, []understudy.Topic, error) {
 	options := fixtureOptions{Brokers: 1}
 	if err := decodeStrictly(bytes.NewReader(text), &options); err != nil {
-		return understudy.Config{}, nil, fmt.Errorf("the options are brokers, topics, settings, ports, zookeeperPort, listeners and users: %w", err)
+		return understudy.Config{}, nil, fmt.Errorf("the options are brokers, topics, settings, ports, zookeeperPort, listeners, users and schemaRegistry: %w", err)
 	}
 	if options.Brokers < 1 || options.Brokers > fixtureBrokersMax {
 		return understudy.Config{}, nil, fmt.Errorf("%d brokers: give 1 to %d", options.Brokers, fixtureBrokersMax)
@@ -63,7 +64,7 @@ func readFixtureOptions(text []byte) (understudy.Config, []understudy.Topic, err
 	}
 	return understudy.Config{
 		Brokers: options.Brokers, Properties: properties, Faults: true,
-		Listeners: listeners, Users: options.Users, ZooKeeper: port.Local(options.ZooKeeperPort),
+		Listeners: listeners, Users: options.Users, ZooKeeper: port.Local(options.ZooKeeperPort), SchemaRegistry: string(options.SchemaRegistry),
 	}, topics, nil
 }
 
@@ -147,6 +148,22 @@ func (l *fixtureListener) UnmarshalJSON(text []byte) error {
 	if err := decodeStrictly(bytes.NewReader(text), (*understudy.Listener)(l)); err != nil {
 		return fmt.Errorf("a listener is a protocol, or has protocol, name and ports: %w", err)
 	}
+	return nil
+}
+
+// fixtureRegistry is the address of the schema registry. It is given as a port, or as a boolean for a free port or none.
+type fixtureRegistry string
+
+func (r *fixtureRegistry) UnmarshalJSON(text []byte) error {
+	var on bool
+	var number int
+	if json.Unmarshal(text, &on) == nil && !on {
+		return nil
+	}
+	if !on && json.Unmarshal(text, &number) != nil {
+		return fmt.Errorf("the schema registry is true, false or a port, not %.40s", text)
+	}
+	*r = fixtureRegistry(port.Local(number))
 	return nil
 }
 

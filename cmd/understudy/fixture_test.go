@@ -57,6 +57,8 @@ func TestFixtureNamesMistakes(t *testing.T) {
 		{`start {"ports": 9092}`, `ports cannot be this number`},
 		{`start {"ports": [70000]}`, `has no port from 0 to 65535`},
 		{`start {"zookeeperPort": -1}`, `has no port from 0 to 65535`},
+		{`start {"schemaRegistry": "yes"}`, `the schema registry is true, false or a port`},
+		{`start {"schemaRegistry": 70000}`, `has no port from 0 to 65535`},
 		{`start {"ports": [1], "listeners": [{"ports": [2]}]}`, `has ports of its own`},
 		{`start {"listeners": ["TLS"]}`, `give one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL`},
 		{`start {"listeners": [{"port": 9092}]}`, `a listener is a protocol, or has protocol, name and ports`},

@@ -11,19 +11,26 @@ import (
 	"understudy/internal/platform/port"
 	"understudy/internal/process/web"
 	"understudy/internal/tools/console"
+	"understudy/internal/tools/schemaregistry"
 )
 
 // pageAddress is where start and demo show the cluster's page, if the port is free.
 const pageAddress = "localhost:9091"
 
 // openPage serves the page of a cluster, and further routes, to this machine: on pageAddress, or on a
-// free port. Without an ensemble, there is no page.
-func openPage(ensemble string, routes map[string]http.Handler, logger *slog.Logger) (*web.Server, error) {
+// free port. Without an ensemble, there is no page. registryURL is that of a schema registry, or "".
+func openPage(ensemble, registryURL string, routes map[string]http.Handler, logger *slog.Logger) (*web.Server, error) {
+	schemas, err := schemaregistry.New(registryURL, nil)
+	if err != nil {
+		return nil, err
+	}
 	address := pageAddress
 	if port.Check("the page", address) != nil {
 		address = port.Local(0)
 	}
-	return console.Start(console.Config{Address: address, Ensemble: zkclient.Config{Servers: ensemble}, Routes: routes, Profiles: profiles(), Logger: logger})
+	return console.Start(console.Config{
+		Address: address, Ensemble: zkclient.Config{Servers: ensemble}, SchemaRegistry: schemas, Routes: routes, Profiles: profiles(), Logger: logger,
+	})
 }
 
 // withPage is a server that stops together with its page.

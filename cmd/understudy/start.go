@@ -31,7 +31,12 @@ func startCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start",
 		Short: "Start a coordinator and a broker in one process, without configuration",
-		Args:  cobra.NoArgs,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 && options.SchemaRegistry != "" && strings.Contains(args[0], ":") {
+				return fmt.Errorf("the address of the schema registry needs an equals sign: write --schema-registry=%s", args[0])
+			}
+			return cobra.NoArgs(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if options.Properties, err = properties(overrides); err != nil {
 				return err
@@ -53,6 +58,8 @@ func startCommand() *cobra.Command {
 	log.register(cmd)
 	cmd.Flags().StringVar(&options.Kafka, "kafka", "localhost:9092", "address of the first broker (localhost is 127.0.0.1 and ::1); brokers 2..N take the next ports; port 0 takes free ones")
 	cmd.Flags().StringVar(&options.ZooKeeper, "zookeeper", "localhost:2181", "address of the coordinator; port 0 takes a free one")
+	cmd.Flags().StringVar(&options.SchemaRegistry, "schema-registry", "", "also run a schema registry, at this `address`; see docs/schema-registry.md")
+	cmd.Flag("schema-registry").NoOptDefVal = "localhost:8081"
 	cmd.Flags().StringVar(&options.Data, "data", defaultData, "data directory")
 	cmd.Flags().StringVar(&options.Tier, "tier", "", "directory for the old segments of topics with remote.storage.enable=true")
 	cmd.Flags().IntVar(&options.Brokers, "brokers", 1, "number of brokers; without the flag, a used data directory keeps its own")
@@ -108,7 +115,7 @@ func runStart(ctx context.Context, options understudy.Config, log logging, page 
 		}
 	}
 	var running service = cluster
-	shown := ""
+	shown := registryField(cluster.SchemaRegistry().URL)
 	if page || options.Faults {
 		shownCluster, routes := "", map[string]http.Handler{}
 		if page {
@@ -118,7 +125,7 @@ func runStart(ctx context.Context, options understudy.Config, log logging, page 
 			routes[faultsPath] = faultsHandler(cluster)
 			routes[faultsPath+"/"] = routes[faultsPath]
 		}
-		opened, err := openPage(shownCluster, routes, logger)
+		opened, err := openPage(shownCluster, cluster.SchemaRegistry().URL, routes, logger)
 		if err != nil {
 			return errors.Join(err, stopWithin(logger, shutdownBound, cluster))
 		}
@@ -138,6 +145,14 @@ func runStart(ctx context.Context, options understudy.Config, log logging, page 
 	}
 	ready("kafka=%s zookeeper=%s data=%s%s  try: %s", strings.Join(addrs, ","), cluster.ZooKeeper(), options.Data, shown, try)
 	return serve(logger, stop, running)
+}
+
+// registryField returns the field of the ready line for the URL of a schema registry, or "" without one.
+func registryField(url string) string {
+	if url == "" {
+		return ""
+	}
+	return " schema-registry=" + url
 }
 
 // announceRole returns the field of the ready line for a cluster that takes no writes, or "". It also warns, unless the user

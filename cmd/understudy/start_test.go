@@ -12,6 +12,7 @@ import (
 	"understudy"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/platform/port/porttest"
+	"understudy/internal/tools/console/consoletest"
 )
 
 // startAgain starts the cluster in the shell's folder, and returns the fields of its ready line and all that it prints.
@@ -72,5 +73,22 @@ func TestAStartSaysThatItsFolderIsAStandbys(t *testing.T) {
 		if fields["role"] != "following" || strings.Contains(printed, "kcat") || strings.Contains(printed, "clients cannot write") != (flags == "") {
 			t.Errorf("start %s: %s", flags, printed)
 		}
+	}
+}
+
+func TestAStartWithASchemaRegistry(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	fields, _ := newShell(t, "").startAgain("--schema-registry=localhost:0")
+	porttest.OnlyLocal(t, strings.TrimPrefix(fields["registry"], "http://"))
+	consoletest.NewReader(t, strings.TrimSuffix(fields["page"], "/"), nil).Sees("/schemas", "no subjects yet")
+}
+
+func TestTheAddressOfTheSchemaRegistryNeedsAnEqualsSign(t *testing.T) {
+	cmd := startCommand()
+	cmd.SetArgs([]string{"--schema-registry", "localhost:0"})
+	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	if err := cmd.Execute(); err == nil || !strings.Contains(err.Error(), "write --schema-registry=localhost:0") {
+		t.Error(err)
 	}
 }

@@ -27,6 +27,8 @@ type Plan struct {
 	Users       map[string]string // the passwords of the SCRAM users to store before the broker starts
 	EnsembleKey string            // PEM text that replaces the content of zookeeper.ssl.keystore.location
 	ClientFiles map[string]string // the files to write for the tools in the container, by their paths
+
+	SchemaRegistry string // the address of one next to the broker; "": none
 }
 
 // The roles of a container.
@@ -51,6 +53,7 @@ func Read(role string, environment map[string]string, root fs.FS) (plan Plan, er
 		}
 	}
 	if err == nil {
+		addRegistry(&plan, environment[RegistryVariable])
 		err = cmp.Or(checkClaim(&plan, environment[claimVariable], files), checkUnusedVolumes(&plan, files))
 	}
 	return plan, err
