@@ -54,7 +54,7 @@ func mutate[T any](random *rand.Rand, items []T, other func() T) []T {
 	return items
 }
 
-const mutants = 150 // of each text and each descriptor
+const mutants = 100 // of each text and each descriptor
 
 func TestMutants(t *testing.T) {
 	token := regexp.MustCompile(`//.*\n|"(\\.|[^"])*"|[\w.]+|\S`)

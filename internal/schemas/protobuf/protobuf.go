@@ -169,6 +169,7 @@ func load(text string, references []format.Source) (*scope, *file, error) {
 		if err != nil {
 			return nil, nil, fmt.Errorf("reference %.200q: %w", reference.Name, err)
 		}
+		referred.syntax = nil // it is not printed, and its tree is a hundred times as large as its text
 		imports.add(referred)
 	}
 	return imports, root, nil

@@ -18,7 +18,7 @@ import (
 // A file is a schema, a reference or a built-in import.
 type file struct {
 	descriptor *descriptorpb.FileDescriptorProto      // scope.add gives it full names
-	syntax     *ast.FileNode                          // nil if the file came as a descriptor
+	syntax     *ast.FileNode                          // nil for a descriptor, and for a reference
 	entries    map[*descriptorpb.DescriptorProto]bool // the messages that the parser made for map<K, V>
 	flaw       error                                  // breaks a rule of the language, but registries have stored it
 
