@@ -166,16 +166,17 @@ func TestWidenings(t *testing.T) {
 
 // Generated schemas rarely have these.
 func TestProofsThatWouldBeWrong(t *testing.T) {
+	// back seems compatible while top is being compared, which then fails for x.
+	const top, back = `{"$ref":"#/definitions/top"}`, `{"$ref":"#/definitions/back"}`
 	linked := func(first, x string) string {
-		return `{"properties":{"a":` + first + `,"b":{"$ref":"#/definitions/b"}},"definitions":{` +
-			`"a":` + objectOf(`"b":{"$ref":"#/definitions/b"},"x":`+x, "") + `,"b":` + objectOf(`"a":{"$ref":"#/definitions/a"}`, "") + `}}`
+		return `{"properties":{"a":` + first + `,"b":` + back + `},"definitions":{"back":` + objectOf(`"top":`+top, "") +
+			`,"top":` + objectOf(`"p":{"allOf":[`+back+`,`+objectOf(`"x":`+x, "")+`]}`, "") + `}}`
 	}
-	const a = `{"$ref":"#/definitions/a"}`
 	for name, c := range map[string][2]string{
 		"a pattern opens a closed writer":     {`{"properties":{"a":` + str + `}}`, `{"patternProperties":{"^a":` + num + `}` + closed + `}`},
 		"so may one that cannot be run":       {`{"properties":{"a":` + str + `}}`, `{"patternProperties":{"(?=a)":` + num + `}` + closed + `}`},
 		"such a pattern may bind the reader":  {`{"patternProperties":{"(?=a)":` + str + `}}`, `{"properties":{"a":` + num + `}` + closed + `}`},
-		"a union survives a failed induction": {linked(`{"anyOf":[`+a+`,{}]}`, str), linked(a, num)},
+		"a union survives a failed induction": {linked(`{"anyOf":[`+top+`,{}]}`, str), linked(top, num)},
 	} {
 		if mustParse(t, c[0]).CannotRead(mustParse(t, c[1])) == nil {
 			t.Errorf("%s, but the reader is compatible", name)
