@@ -340,7 +340,7 @@ func TestCompactionChangesNothing(t *testing.T) {
 		case 4, 5:
 			p.do(p.DeleteSubject(subject, kind == 5))
 		case 6:
-			p.do(p.Configure(subject, Settings{"normalize": encode(random.IntN(2) == 0)}))
+			p.do(p.Configure(subject, Settings{"compatibility": encode("NONE"), "normalize": encode(random.IntN(2) == 0)}))
 		case 7: // an import can add a version below those that were deleted
 			p.do(p.SetMode(subject, importing, true))
 			request.ID, request.Version = p.highest[contextOf(subject)]+1, 1+random.Int32N(4)

@@ -69,10 +69,15 @@ func scopes(subject string) []string {
 	return []string{subject, join(contextOf(subject), ""), allContexts}
 }
 
+// inherited returns the settings of the strongest scope that has any. As in Confluent's server 8.2, they are not merged:
+// a subject that sets only normalize has the level BACKWARD, whatever its context says.
 func (c *Catalog) inherited(subject string) Settings {
 	s := Settings{levelField: encode("BACKWARD")}
-	for _, scope := range slices.Backward(scopes(subject)) {
-		maps.Copy(s, c.settings[scope])
+	for _, scope := range scopes(subject) {
+		if own, found := c.settings[scope]; found {
+			maps.Copy(s, own)
+			break
+		}
 	}
 	return s
 }
@@ -84,17 +89,10 @@ func (c *Catalog) policy(subject string) policy {
 
 // Settings returns those of a subject or a context. Unless inherit is set, it must have some of its own.
 func (c *Catalog) Settings(scope string, inherit bool) (Settings, error) {
-	all := c.inherited(scope)
-	if inherit || scope == "" {
-		return all, nil
-	}
-	own, found := c.settings[scope]
-	if !found {
+	if _, found := c.settings[scope]; !found && !inherit && scope != "" {
 		return nil, Errorf(NoSettings, "Subject '%s' does not have subject-level compatibility configured", scope)
 	}
-	s := Settings{levelField: all[levelField]}
-	maps.Copy(s, own)
-	return s, nil
+	return c.inherited(scope), nil
 }
 
 // Alias returns the subject that a name represents: usually itself.
@@ -106,7 +104,8 @@ func (c *Catalog) Alias(subject string) string {
 	return Qualify(contextOf(subject), alias)
 }
 
-// Configure changes the settings that a request has, and returns them. A request calls the level "compatibility".
+// Configure changes the settings that a request has, and returns all of the scope. Request and answer call the level
+// "compatibility".
 func (c *Catalog) Configure(scope string, request Settings) (Settings, []Record, error) {
 	if err := cmp.Or(checkScope(scope), c.checkWritable(scope)); err != nil {
 		return nil, nil, err
@@ -118,14 +117,15 @@ func (c *Catalog) Configure(scope string, request Settings) (Settings, []Record,
 	stored := Settings{}
 	maps.Copy(stored, c.settings[scope])
 	maps.Copy(stored, changes)
+	answer := maps.Clone(stored)
 	if scope != "" {
 		stored["subject"] = encode(scope)
 	}
-	if level, found := changes[levelField]; found {
-		changes["compatibility"] = level
-		delete(changes, levelField)
+	if level, found := answer[levelField]; found {
+		answer["compatibility"] = level
+		delete(answer, levelField)
 	}
-	return changes, []Record{put(key{Type: configKey, Subject: scope}, stored)}, nil
+	return answer, []Record{put(key{Type: configKey, Subject: scope}, stored)}, nil
 }
 
 // changesOf checks a request, and returns the fields to store.

@@ -42,7 +42,7 @@ func routes() []route {
 		reads("GET /schemas/ids/{id}/schema", onlyText(byID)),
 		reads("GET /schemas/ids/{id}/subjects", subjectsOfID),
 		reads("GET /schemas/ids/{id}/versions", versionsOfID),
-		reads("GET /schemas/guids/{guid}", whole(byGUID)),
+		reads("GET /schemas/guids/{guid}", byGUID),
 		reads("GET /schemas/guids/{guid}/ids", idsOfGUID),
 
 		reads("GET /subjects", listSubjects),

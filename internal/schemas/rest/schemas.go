@@ -38,9 +38,18 @@ func byID(c *catalog.Catalog, q *request) (catalog.Version, error) {
 	return c.ByID(id, q.hint(c))
 }
 
-func byGUID(c *catalog.Catalog, q *request) (catalog.Version, error) {
+// byGUID names no id, which a client would remember without its context. The subject says where the references are.
+func byGUID(c *catalog.Catalog, q *request) (any, error) {
 	v, _, err := c.ByGUID(q.names["guid"])
-	return v, err
+	if err != nil {
+		return nil, err
+	}
+	v, err = q.formatted(c, v)
+	return struct {
+		Subject string `json:"subject"`
+		GUID    string `json:"guid"`
+		catalog.Content
+	}{v.Subject, v.GUID, v.Content}, err
 }
 
 func byNumber(c *catalog.Catalog, q *request) (catalog.Version, error) {
