@@ -25,7 +25,8 @@ func main() {
 	root := &cobra.Command{Use: "bench", Short: "Measure understudy", SilenceUsage: true}
 	root.AddCommand(failoverCommand(), startCommand(), produceCommand(), consumeCommand(), tailCommand(), flushCommand(),
 		coordinatorCommand(), partitionsCommand(), transactionsCommand(), groupsCommand(), floorCommand(), consoleCommand(),
-		tierCommand(), standbyCommand(), everydayCommand(), relayCommand(), largeCommand(), fixturesCommand(), scaleCommand())
+		tierCommand(), standbyCommand(), everydayCommand(), relayCommand(), largeCommand(), fixturesCommand(), scaleCommand(),
+		schemasCommand())
 	if err := root.ExecuteContext(ctx); err != nil {
 		os.Exit(1)
 	}

@@ -92,3 +92,26 @@ func TestTheAddressOfTheSchemaRegistryNeedsAnEqualsSign(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAContainerWithASchemaRegistry(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	sh := newShell(t, "")
+	fields, _ := sh.startAgain("--page=false")
+	container := "KAFKA_ZOOKEEPER_CONNECT=" + fields["zookeeper"] + "/other KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0 KAFKA_LOG_DIRS=$PWD/logs " +
+		"UNDERSTUDY_SCHEMA_REGISTRY=127.0.0.1:0 understudy container kafka"
+	refusal := sh.run("! KAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer " + container + " 2>&1")
+	if !strings.Contains(refusal, "UNDERSTUDY_SCHEMA_REGISTRY: the brokers use ACLs") {
+		t.Error(refusal)
+	}
+	answer := sh.run("mkfifo ready; " + container + ` >ready &
+		exec 4<ready
+		until [[ $line =~ schema-registry=http://([0-9.]+):([0-9]+) ]]; do read -r line <&4 || exit 1; done
+		exec 3<>/dev/tcp/${BASH_REMATCH[1]}/${BASH_REMATCH[2]}
+		printf 'GET /subjects HTTP/1.0\r\n\r\n' >&3
+		cat <&3
+		kill $! && wait $!`)
+	if !strings.Contains(answer, "200 OK") || !strings.Contains(answer, "[]") {
+		t.Error(answer)
+	}
+}

@@ -39,7 +39,7 @@ func TestJava(t *testing.T) {
 		p.runWithoutRegistry(test, passed(1))
 		p.add("testdata/java/junit5", "src/test/java")
 		harness.WriteFile(t, p.folder, "src/test/java/OrdersTest.java", m.code("java")[0])
-		p.run(test+" -Dtest='PackageTest,ListenersTest,OrdersTest'", passed(11))
+		p.run(test+" -Dtest='PackageTest,ListenersTest,OrdersTest'", passed(12))
 		p.run(test+" -Dtest='InheritedTest*,*Concrete*,FixedPort*' -Dsurefire.runOrder=alphabetical", passed(6))
 		p.fail(test+" -Dtest=Failing", "Failures: 2", logOfKill, "fault=stop-ensemble")
 		showsOwnLog(t, p.fail(test+" -Dtest=Sharing", "Failures: 2"))

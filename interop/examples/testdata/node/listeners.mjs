@@ -49,3 +49,12 @@ test("fixed ports", async (t) => {
   assert.deepEqual(addresses, ports.map((port) => `127.0.0.1:${port}`));
   await assert.rejects(start({ ports: [ports[0]] }), /already in use/);
 });
+
+test("a schema registry is off by default, and has the cluster's password", async (t) => {
+  assert.throws((await start({ test: t })).schemaRegistry, /schemaRegistry: true/);
+  const kafka = await start({ listeners: ["SASL_PLAINTEXT"], schemaRegistry: true, test: t });
+  const { url, username, password } = kafka.schemaRegistry();
+  const headers = { authorization: `Basic ${btoa(`${username}:${password}`)}` };
+  assert.deepEqual(await (await fetch(`${url}/subjects`, { headers })).json(), []);
+  assert.equal((await fetch(`${url}/subjects`)).status, 401);
+});

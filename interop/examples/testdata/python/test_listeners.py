@@ -7,6 +7,7 @@ import pytest
 import understudy
 from aiokafka import AIOKafkaProducer  # type: ignore[import-not-found]
 from confluent_kafka.admin import AdminClient
+from confluent_kafka.schema_registry import Schema, SchemaRegistryClient, SchemaRegistryError
 from kafka import KafkaProducer  # type: ignore[import-untyped]
 
 PORTS = [int(port) for port in os.environ["FREE_PORTS"].split()]
@@ -55,3 +56,17 @@ def test_fixed_ports(kafka: understudy.Cluster) -> None:
 def test_broker_zero(kafka: understudy.Cluster) -> None:
     assert sorted(AdminClient(kafka.endpoint().librdkafka()).list_topics(timeout=60).brokers) == [0, 1]
     assert kafka.provoke("kill", broker=0).broker == 0
+
+
+@pytest.mark.understudy(listeners=["SASL_SSL"], schema_registry=True)
+def test_schema_registry_of_a_secured_cluster(kafka: understudy.Cluster) -> None:
+    settings = kafka.schema_registry().confluent()
+    assert SchemaRegistryClient(settings).register_schema("a", Schema('"int"', "AVRO")) == 1
+    del settings["basic.auth.user.info"]
+    with pytest.raises(SchemaRegistryError, match="401"):
+        SchemaRegistryClient(settings).get_subjects()
+
+
+def test_schema_registry_is_off_by_default(kafka: understudy.Cluster) -> None:
+    with pytest.raises(understudy.UnderstudyError, match="schema_registry=True"):
+        kafka.schema_registry()

@@ -1,8 +1,10 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.stream.Collectors.toList;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.net.URI;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
@@ -63,6 +65,20 @@ class ListenersTest {
       var second = new UnderstudyCluster().ports(ports[0]);
       String message = assertThrows(UnderstudyException.class, second::start).getMessage();
       assertTrue(message.contains("already in use"), message);
+    }
+  }
+
+  @Test
+  void schemaRegistry() throws Exception {
+    try (var kafka = new UnderstudyCluster()) {
+      assertThrows(UnderstudyException.class, kafka::schemaRegistry);
+    }
+    try (var kafka = new UnderstudyCluster().withSchemaRegistry()) {
+      String url = kafka.schemaRegistry().url();
+      assertEquals(Map.of("schema.registry.url", url), kafka.schemaRegistry().properties());
+      try (var answer = URI.create(url + "/subjects").toURL().openStream()) {
+        assertEquals("[]", new String(answer.readAllBytes(), UTF_8).trim());
+      }
     }
   }
 
