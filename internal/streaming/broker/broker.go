@@ -94,11 +94,14 @@ type Broker struct {
 	advertised advertisement
 	fetches    *replication.FetchSessions
 	handlers   *api.Handlers
-	quotas     *api.Quotas
-	peers      *peers.Pool
-	report     *clusterReport
-	kafka4     upgrade.Notes
-	oldReaders upgrade.OldReaders
+	traffic    api.Traffic
+	// servedWhileSick is one more than the partitions that it led at the last call of shedClients; 0: it was well.
+	servedWhileSick int
+	quotas          *api.Quotas
+	peers           *peers.Pool
+	report          *clusterReport
+	kafka4          upgrade.Notes
+	oldReaders      upgrade.OldReaders
 	// authenticator is nil if all listeners are PLAINTEXT.
 	authenticator *authentication.Authenticator
 
@@ -428,7 +431,7 @@ func (b *Broker) startHandlers() {
 		Witness: b.witness, Network: b.outside.Network, Ping: b.outside.Ping, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
 		Verifier: b.verifier, NewProducerID: b.newProducerID, Authenticator: b.authenticator, Authorizer: b.config.Authorizer,
 		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode, TierStatus: b.tier.Status, TierTask: b.tier.Perform,
-		Clock: &b.clock, WayBack: b.wayBack, Standby: b.standby, Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
+		Clock: &b.clock, Traffic: &b.traffic, WayBack: b.wayBack, Standby: b.standby, Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
 	})
 }
 

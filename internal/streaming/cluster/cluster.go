@@ -171,6 +171,8 @@ type Broker struct {
 	IgnoresEligible bool
 	// IgnoresPacked is set for one that needs a report for each broken link: see journal.Pack.
 	IgnoresPacked bool
+	// IgnoresProbes is set for one that knows no sick brokers.
+	IgnoresProbes bool
 	// Ancient is set if the format of the registration shows a protocol before Kafka 2.7.
 	Ancient bool
 	// FirstEpoch is the epoch of the first registration of the broker's process, if this is a later one:

@@ -89,6 +89,7 @@ func (c *isrChanges) onRequest(request *kmsg.AlterPartitionRequest) {
 			c.tellLeader(doubted, o.p, false)
 		}
 		if o.written {
+			c.noteLeavers(o.before.ISR, o.p.state.ISR, c.now)
 			c.log(slog.LevelDebug, "isr changed", "topic", o.p.tp.Topic, "partition", o.p.tp.Partition,
 				"isr", o.p.state.ISR, "partitionEpoch", o.p.state.PartitionEpoch)
 		}
@@ -242,6 +243,9 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 	}
 	if len(r.unassigned()) > 0 {
 		return errUnassigned
+	}
+	if c.expelsTheHealthy(r.p, r.next.ISR) {
+		return kerr.OperationNotAttempted
 	}
 	return nil
 }

@@ -81,12 +81,14 @@ func (e *electionRecords) causeOf(p *partition, id cluster.BrokerID) journal.Cau
 		return journal.DiskFailed
 	case e.logUnknown(p, id): // its log lacks records that another one has
 		return journal.Restarted
-	case e.spared(p, id):
+	case e.spared(p, id) && e.full(p, id):
 		return journal.DiskFull
 	case !slices.Contains(p.assignment.Target(), id):
 		return journal.Reassigned
 	case e.handicap(p, id) > unhindered:
 		return journal.BrokenLink
+	case e.sick(id):
+		return journal.Sick
 	}
 	return journal.Preferred
 }
@@ -136,7 +138,7 @@ func (e *electionRecords) candidacy(p *partition, id cluster.BrokerID) journal.C
 		return journal.NoDisk
 	case e.logUnknown(p, id), p.inquiry != nil && slices.Contains(p.state.Eligible.Replicas, id):
 		return journal.LogUnknown
-	case e.spared(p, id):
+	case e.spared(p, id) && e.full(p, id):
 		return journal.NoRoom
 	case slices.Contains(p.state.ISR, id):
 		return journal.Ready

@@ -9,7 +9,7 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// confirmation is the proof for journal.Decision.Drained. No election depends on it.
+// confirmation is the proof for journal.Decision.Drained. Only the elections of sick.go depend on it.
 type confirmation struct {
 	drained map[cluster.TopicPartition]bool
 	until   time.Time // then the leader may take records again
@@ -28,7 +28,11 @@ func confirmationOf(response *kmsg.ListOffsetsResponse, sent time.Time) confirma
 
 // handsOver reports whether an election replaces a leader that has drained with a member of its ISR.
 func (e *electionRecords) handsOver(p *partition, next *cluster.PartitionState, now time.Time) bool {
-	return slices.Contains(p.state.ISR, next.Leader) && slices.ContainsFunc(e.drained, func(leader *drainedLeader) bool {
-		return leader.broker.ID == p.state.Leader && leader.confirmed.drained[p.tp] && now.Before(leader.confirmed.until)
-	})
+	drained := func(leader *drainedLeader) bool { return leader.hasDrained(p, now) }
+	return slices.Contains(p.state.ISR, next.Leader) && slices.ContainsFunc(e.drained, drained)
+}
+
+// hasDrained reports whether this is the partition's leader, and takes no records that an election could lose or double.
+func (l *drainedLeader) hasDrained(p *partition, now time.Time) bool {
+	return l.broker.ID == p.state.Leader && l.confirmed.drained[p.tp] && now.Before(l.confirmed.until)
 }

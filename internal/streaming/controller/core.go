@@ -37,6 +37,7 @@ type Core struct {
 	reassignments *reassignments
 	inquiries     *inquiries
 	requested     *requestedElections
+	relief        *relief
 	topicNodes    *topicNodes
 	deletions     *deletions
 	membership    *membership
@@ -85,6 +86,7 @@ func NewCore(config CoreConfig) *Core {
 	}
 	c.reassignments.ask = c.inquiries.ask
 	c.requested = &requestedElections{shared: s, elections: c.elections, inquiries: c.inquiries, imbalancePercent: settings.LeaderImbalancePercent}
+	c.relief = &relief{shared: s, elections: c.elections}
 	c.topicNodes = &topicNodes{shared: s, elections: c.elections, inquiries: c.inquiries, idOf: config.TopicID}
 	c.deletions = &deletions{
 		shared: s, reassignments: c.reassignments, enabled: settings.DeleteTopics,
@@ -203,8 +205,9 @@ func (c *Core) handle(event Event) {
 		c.membership.onAnswered(event.id, event.epoch)
 	case healthChanged:
 		c.membership.onHealth(*event.Summary)
+		c.relief.watch()
 	case inquiryTicked:
-		c.membership.endReprieves(func() { c.membership.onTick(c.inquiries.onTick) })
+		inOrder(c.relief.review, c.membership.endReprieves, func(func()) { c.membership.onTick(c.inquiries.onTick) })
 	case logEndsAnswered:
 		c.inquiries.onLogEnds(event)
 	case epochBeginsAnswered:

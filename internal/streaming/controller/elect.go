@@ -15,6 +15,7 @@ const (
 	unclean                 // the same, and a replica outside the ISR may follow a leader that is gone
 	forced                  // an operator's unclean election: any running replica may replace a leader that is not live
 	preferred               // the first assigned replica leads, if it is no worse than the leader
+	relieved                // a member that is well replaces a sick leader
 	moved                   // a reassignment ends: only its target remains
 	withdrawn               // the reassignment that has added the leader is cancelled or replaced; only for drains
 )
@@ -48,8 +49,10 @@ func (m *model) choose(p *partition, why intent) (next cluster.PartitionState, d
 	case forced:
 		able = m.online(p.tp)
 	case preferred:
-		able = m.noWorseThanLeader(p)
+		able = m.mayRelieve(p)
 		replicas = replicas[:min(1, len(replicas))]
+	case relieved:
+		able = m.mayRelieve(p)
 	case moved:
 		replicas = p.assignment.Target()
 	}
@@ -60,7 +63,7 @@ func (m *model) choose(p *partition, why intent) (next cluster.PartitionState, d
 	next = ledBy(p.state, leader)
 	next.ISR = filter(p.state.ISR, func(id cluster.BrokerID) bool {
 		switch why {
-		case preferred:
+		case preferred, relieved:
 			return true
 		case moved:
 			return slices.Contains(replicas, id)
@@ -77,7 +80,7 @@ func (m *model) choose(p *partition, why intent) (next cluster.PartitionState, d
 
 // best returns the candidate in the ISR that should lead, or NoBroker. Members that have kept their registration come
 // first, then those with better links, then the leader, and then those that are linked with it and do not lag: they
-// have the records that it has acknowledged with acks=1. Among equals, the order of the candidates decides.
+// have the records that it has acknowledged with acks=1. Among equals, the first that is not sick leads.
 func (m *model) best(p *partition, candidates []cluster.BrokerID) cluster.BrokerID {
 	members := filter(candidates, func(id cluster.BrokerID) bool { return slices.Contains(p.state.ISR, id) })
 	if len(members) == 0 {
@@ -88,7 +91,7 @@ func (m *model) best(p *partition, candidates []cluster.BrokerID) cluster.Broker
 	lags := func(id cluster.BrokerID) bool { return slices.Contains(p.state.AheadOf, id) }
 	return slices.MinFunc(members, func(a, b cluster.BrokerID) int {
 		return cmp.Or(falseFirst(m.bounced(p, a), m.bounced(p, b)), cmp.Compare(m.handicap(p, a), m.handicap(p, b)),
-			falseFirst(replaces(a), replaces(b)), falseFirst(cutOff(a), cutOff(b)), falseFirst(lags(a), lags(b)))
+			falseFirst(replaces(a), replaces(b)), falseFirst(cutOff(a), cutOff(b)), falseFirst(lags(a), lags(b)), falseFirst(m.sick(a), m.sick(b)))
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 //	kept       a silent leader that is Apache's, or ahead   yes                stays (apache.go, ahead.go)
 //	not live   it is stopping, has died, or is silent       no                 no; leads if no member can
 //	unknown    in the ISR, and its process is newer         no                 by an inquiry (package inquiry)
-//	spared     its disk is full, and the others suffice     no                 no
+//	spared     it is full or sick, and the others suffice   no                 no
 //	bounced    in the ISR, and only its session is newer    if its leader is   after those in sync
 //	in sync    in the ISR                                   yes                yes (elect.go)
 //	eligible   in the state's list (outside_isr.go)                            by an inquiry, if its log is whole
@@ -125,12 +125,12 @@ func (m *model) full(p *partition, id cluster.BrokerID) bool {
 
 // spared reports whether a replica's disk is full, and the in-sync replicas with room can do without it. It then neither
 // leads nor is in the ISR. Otherwise it does: it still serves reads, deletes records, and takes commits and markers, for
-// which an ISR of the rest could be too small.
+// which an ISR of the rest could be too small. A sick follower can be spared, too: see sick.go.
 func (m *model) spared(p *partition, id cluster.BrokerID) bool {
 	replicas := p.assignment.Replicas
 	full := func(id cluster.BrokerID) bool { return m.full(p, id) }
 	if !full(id) || 2*len(filter(replicas, full)) > len(replicas) {
-		return false
+		return m.staysOut(p, id)
 	}
 	rest := filter(p.state.ISR, func(other cluster.BrokerID) bool {
 		takesRecords := m.online(p.tp)(other) && !full(other) && p.has(other)

@@ -54,7 +54,10 @@ func (c *Core) failover(deposed cluster.BrokerEpoch, hint Hint) {
 		c.reassignments.read,
 		c.reassignments.takeOver,
 		c.requested.readPreferred,
-		func(func()) { c.deletions.advance() },
+		func(func()) {
+			c.relief.watch()
+			c.deletions.advance()
+		},
 	)
 }
 

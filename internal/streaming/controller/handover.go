@@ -80,24 +80,7 @@ func (m *model) mustDrain(p *partition, why intent) bool {
 // no broker has to drain or to flush. Leaders and ISRs can change in that time. If another leader then has to drain, all
 // drain again, within the same limit.
 func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) {
-	drained := map[*partition]cluster.BrokerID{}
-	byID := map[cluster.BrokerID]*drainedLeader{}
-	for _, p := range parts() {
-		if !s.mustDrain(p, why) {
-			continue
-		}
-		drained[p] = p.state.Leader
-		leader := byID[p.state.Leader]
-		if leader == nil {
-			leader = &drainedLeader{broker: s.brokers[p.state.Leader].Broker}
-			byID[p.state.Leader] = leader
-			drain.leaders = append(drain.leaders, leader)
-		}
-		leader.all = append(leader.all, p)
-		if len(p.state.AheadOf) > 0 {
-			leader.ahead = append(leader.ahead, p)
-		}
-	}
+	drained := s.addLeaders(drain, parts(), why)
 	drain.flushes = s.flushRequests(drain.proof)
 	if len(drain.leaders)+len(drain.flushes) == 0 {
 		drain.then()
@@ -130,6 +113,29 @@ func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) 
 		elect()
 	}
 	s.effects.Drains = append(s.effects.Drains, drain)
+}
+
+// addLeaders gives a drain the partitions that need it. It returns their leaders.
+func (m *model) addLeaders(drain *Drain, parts []*partition, why intent) map[*partition]cluster.BrokerID {
+	drained := map[*partition]cluster.BrokerID{}
+	byID := map[cluster.BrokerID]*drainedLeader{}
+	for _, p := range parts {
+		if !m.mustDrain(p, why) {
+			continue
+		}
+		drained[p] = p.state.Leader
+		leader := byID[p.state.Leader]
+		if leader == nil {
+			leader = &drainedLeader{broker: m.brokers[p.state.Leader].Broker}
+			byID[p.state.Leader] = leader
+			drain.leaders = append(drain.leaders, leader)
+		}
+		leader.all = append(leader.all, p)
+		if len(p.state.AheadOf) > 0 && why != relieved { // there, no partition waits for another
+			leader.ahead = append(leader.ahead, p)
+		}
+	}
+	return drained
 }
 
 // callOff ends a drain for the partitions whose leaders stay. It comes before the elections of the others: one whose

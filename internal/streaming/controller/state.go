@@ -79,6 +79,8 @@ type broker struct {
 	cluster.Broker
 	knownSince   time.Time
 	lostAt       time.Time // when it stopped being live
+	failedAt     time.Time // when it last left an ISR because it was silent, or lagged
+	keepsFailing bool      // it is sick, and has failed in that time
 	recoveredAt  time.Time // when its last verdict ended
 	shuttingDown bool
 	refusing     bool

@@ -71,6 +71,7 @@ func (m *membership) onHealth(summary health.Summary) {
 		switch {
 		case was && !b.live():
 			lost = append(lost, id)
+			b.failedAt = m.now
 			m.logLost(b, string(b.unresponsive.Cause()))
 		case !was && b.live():
 			recovered = append(recovered, id)

@@ -66,6 +66,7 @@ func (x *exchange) handle(response kmsg.Response, err error) (next *kmsg.FetchRe
 	if x.err = err; err == nil {
 		f.stall.end()
 		x.response = response.(*kmsg.FetchResponse)
+		f.set.received.Add(recordBytes(x.response))
 	}
 	if err == nil && f.Prompt {
 		x.rest, x.err = f.take(x.response)
@@ -134,4 +135,13 @@ func (x *exchange) look(ctx context.Context) (until time.Time) {
 		x.grace, x.last = now.Add(f.grace), true
 	}
 	return earlier(earlier(deadline, x.grace), x.check)
+}
+
+func recordBytes(response *kmsg.FetchResponse) (bytes int64) {
+	for i := range response.Topics {
+		for j := range response.Topics[i].Partitions {
+			bytes += int64(len(response.Topics[i].Partitions[j].RecordBatches))
+		}
+	}
+	return bytes
 }

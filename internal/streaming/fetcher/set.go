@@ -2,6 +2,7 @@ package fetcher
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"understudy/internal/platform/queue"
@@ -12,8 +13,9 @@ import (
 // Set has the fetchers for all leaders of one source. It assigns each partition to one of them. They run until the
 // runner stops. Its methods may be called concurrently.
 type Set struct {
-	config Config
-	stalls sync.Map // see stallsOf
+	config   Config
+	stalls   sync.Map // see stallsOf
+	received atomic.Int64
 
 	mu        sync.Mutex
 	byKey     map[fetcherKey]*fetcher
@@ -24,6 +26,9 @@ type Set struct {
 func New(config Config) *Set {
 	return &Set{config: config, byKey: map[fetcherKey]*fetcher{}, perLeader: config.PerLeader}
 }
+
+// Received returns the bytes of records in all responses so far.
+func (s *Set) Received() int64 { return s.received.Load() }
 
 // Follow begins orders. Each replaces the last one with its handle.
 func (s *Set) Follow(orders ...Order) {

@@ -1,6 +1,9 @@
 package health
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 const (
 	// growthMax is how many times its floor a limit can become.
@@ -17,14 +20,15 @@ const (
 // detector decides whether one broker is silent. It has no clock. It counts the ticks of its owner, so the
 // time in which the owner did not run is not held against the other broker.
 type detector struct {
-	floor  time.Duration // the limit on a link without delay
-	peak   time.Duration // the longest recent delay
-	delay  time.Duration // the latest one
-	usual  time.Duration // the shortest recent one
-	heard  bool          // the broker has answered once
-	since  time.Time     // of the oldest question without an answer; zero: there is none
-	waited time.Duration // the ticks since then
-	silent bool
+	floor   time.Duration // the limit on a link without delay
+	peak    time.Duration // the longest recent delay
+	delay   time.Duration // the latest one
+	usual   time.Duration // the shortest recent one
+	nearest time.Duration // the shortest of all, which only the distance explains
+	heard   bool          // the broker has answered once
+	since   time.Time     // of the oldest question without an answer; zero: there is none
+	waited  time.Duration // the ticks since then
+	silent  bool
 	// reportedByOther is set if another witness has just reported the broker. A high peak then no longer delays this
 	// one's report: it may stem from a fault of this witness's own link, which raises all of its limits.
 	reportedByOther bool
@@ -93,6 +97,7 @@ func (d *detector) answered(began, now time.Time) {
 	} else if delay := now.Sub(d.since); d.describesLink(delay) {
 		d.peak = max(d.peak, delay)
 		d.delay = delay
+		d.nearest = min(delay, cmp.Or(d.nearest, delay))
 		d.usual = min(delay, d.usual+delay/16)
 	}
 	d.heard = true

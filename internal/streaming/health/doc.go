@@ -12,6 +12,7 @@
 //	report      the witness stores that in an ephemeral znode                               reports.go
 //	view        every broker reads all reports, and applies Judge                           view.go
 //	links       reports without a verdict are broken links                                  links.go
+//	sickness    a broker answers, but is much slower than its peers                         sickness.go
 //	order       each broker remembers who has outlasted a broker without a verdict         order.go
 //	standing    the broker learns whether it may have been replaced itself                  standing.go
 //

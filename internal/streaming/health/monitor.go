@@ -37,6 +37,7 @@ type Monitor struct {
 	reports   []journal.Silence // of this broker
 	provenFor int               // ticks for which the last new connection still counts; see canConnect
 	disk      diskWatch
+	pulse     pulse
 	position
 
 	brokenFor int                         // ticks in a row at which a link was broken
@@ -65,18 +66,20 @@ type Tick struct {
 	Stalled func(cluster.BrokerID) bool // reports whether no records arrive from a leader that it follows
 	Awaited func(cluster.BrokerID) bool // reports whether a follower has just stopped fetching
 	Disk    Disk
+	Traffic Traffic
 }
 
 // Decision is what a broker has to do after a step.
 type Decision struct {
-	Ping, Close []*Peer
-	Dial        []Dial
-	Reconnect   []cluster.Endpoint // can be reached again; connections from before may never recover
-	Reports     *[]journal.Silence // all that the ensemble should have of this broker; nil: as before
-	Notes       []Note
+	Ping, Probe, Close []*Peer
+	Dial               []Dial
+	Reconnect          []cluster.Endpoint // can be reached again; connections from before may never recover
+	Reports            *[]journal.Silence // all that the ensemble should have of this broker; nil: as before
+	Notes              []Note
 
 	Status  Status
 	Pong    Answer   // to the pings of other brokers
+	Vitals  Vitals   // for their probes
 	Summary *Summary // for the controller; nil: as before
 	// Useless and Worse are the registrations from which this broker takes the controller's role, if they have it.
 	Useless, Worse []cluster.BrokerEpoch
@@ -122,12 +125,15 @@ func (m *Monitor) Step(now time.Time, view *View, local Local, tick *Tick) Decis
 			m.unpingedFor = 0
 		}
 		m.watch(now, tick)
+		m.takePulse(tick)
+		m.examine(now, tick)
 		m.gatherEvidence(now)
 		m.report(now, &tick.Disk)
 		m.settleLinks()
 		m.watchOrder()
 		m.freeClients()
 	}
+	m.out.Vitals = m.pulse.Vitals
 	m.conclude()
 	m.tellController(now)
 	m.replaceController(now)
@@ -242,7 +248,7 @@ func (m *Monitor) stagger() int {
 // tellController holds news back while another broker should take the controller's role. A controller that is deposed just
 // after it has moved leaders cannot write that to the journal, and nothing then proves that no record was lost.
 func (m *Monitor) tellController(now time.Time) {
-	next := Summary{Verdict: m.ownVerdict(), RecentLinks: m.recentLinks(), Order: m.order()}
+	next := Summary{Verdict: m.ownVerdict(), Sick: m.view.Sick, RecentLinks: m.recentLinks(), Order: m.order()}
 	takeoverOverdue := m.brokenFor > longest+settled
 	if takeoverOverdue || m.view.bestController(m.self) {
 		next.Links = m.links
@@ -263,7 +269,7 @@ func (m *Monitor) tellController(now time.Time) {
 }
 
 // replaceController gives the role to a broker with the fewest broken links: leaders change their ISRs only through a
-// controller that they reach.
+// controller that they reach. A broker that is well also takes it from a sick one.
 func (m *Monitor) replaceController(now time.Time) {
 	v := m.view
 	if self := v.Broker(m.self); self == nil || self.Epoch != m.local.Epoch {
@@ -277,11 +283,12 @@ func (m *Monitor) replaceController(now time.Time) {
 			m.out.Useless = append(m.out.Useless, found.Epoch)
 		}
 	}
-	if m.links.Len() == 0 || !v.bestController(m.self) {
+	if (m.links.Len() == 0 && len(v.Sick) == 0) || !v.bestController(m.self) {
 		return
 	}
 	for _, b := range v.Brokers {
-		if !m.hasWorseLinks(b.ID) {
+		relieves := m.sickController(&b) && !m.isSick()
+		if !relieves && !m.hasWorseLinks(b.ID) {
 			continue
 		}
 		m.tryConnections(now)

@@ -31,6 +31,7 @@ type Peer struct {
 	Address cluster.Endpoint
 
 	detector
+	examination
 	open                bool // it has a connection
 	pinging             bool // a ping on that connection has no answer yet
 	dialling            bool // an attempt to connect is in progress
@@ -218,6 +219,9 @@ func (m *Monitor) DialFailed(d Dial, slow, closedHere bool) {
 		d.Failed(closedHere)
 	}
 }
+
+// Gone reports whether the peer's registration has ended.
+func (p *Peer) Gone() bool { return p.gone }
 
 // Failed notes the end of the peer's connection.
 func (p *Peer) Failed(closedHere bool) {

@@ -13,7 +13,7 @@ func (m *Monitor) report(now time.Time, disk *Disk) {
 	if m.timeout == 0 {
 		return
 	}
-	reports := slices.Concat(m.reportPeers(now), m.reportDisk(now, disk), m.confirmation(now))
+	reports := slices.Concat(m.reportPeers(now), m.reportDisk(now, disk), m.confirmation(now), m.reportSuspects(now))
 	if !slices.EqualFunc(m.reports, reports, journal.Silence.Same) {
 		m.reports = reports
 		m.out.Reports = new(reports)

@@ -21,6 +21,8 @@ type Status struct {
 	// Lease is 0 without peers. If it passes before the next Status, this process was paused, and may have been reported.
 	Lease     time.Duration
 	Silent    []cluster.BrokerID
+	Sick      []cluster.BrokerID // also this one
+	Clogged   []cluster.BrokerID // peers from which no large answer arrives
 	Untold    []cluster.BrokerID // peers that the controller cannot reach
 	RoundTrip time.Duration      // the usual one to the farthest peer
 	// ListedAt is set while the broker has no ensemble, but its peers still list it. They were asked then, or later.
@@ -125,20 +127,27 @@ func (m *Monitor) status() Status {
 	// If the controller cannot reach this broker, it could replace it without telling it.
 	missesController := m.local.Untold || !m.view.Links.Hears(m.local.Controller, m.self)
 	untold := e.peers > 1 && missesController
-	if untold {
+	if untold || m.isSick() || m.isClogged() { // a sick broker can miss its replacement, too
 		status.Standing = max(status.Standing, cluster.Doubtful)
 	}
 	if status.Standing == cluster.Doubtful {
 		status.Unopposed = e.unopposedFor >= longest && !m.view.Reported(m.local.Epoch)
 		status.Supported = m.returning == 0 && !untold && e.hearsMajority()
+		status.Supported = status.Supported && !m.isSick() && !m.isClogged()
 		hearsAny := e.peers == 0 || e.silent < e.peers
 		if m.timeout > 0 && !e.connected && hearsAny {
 			status.ListedAt = e.listedAt
 		}
 	}
+	for _, sick := range m.view.Sick {
+		status.Sick = append(status.Sick, sick.Broker)
+	}
 	for _, p := range m.peers {
 		status.Lease = m.timeout
 		status.RoundTrip = max(status.RoundTrip, p.usual)
+		if p.clogged {
+			status.Clogged = append(status.Clogged, p.ID)
+		}
 		if p.unheard {
 			status.Silent = append(status.Silent, p.ID)
 		}
@@ -167,7 +176,8 @@ func (m *Monitor) asksForReport(standing cluster.Standing) bool {
 func (m *Monitor) contested() bool {
 	var cut []cluster.BrokerID
 	for _, p := range m.peers {
-		linkWorks := m.hears(p) && p.waited < m.timeout && m.view.Links.Hears(p.ID, m.self)
+		prompt := m.hears(p) && p.waited < m.timeout && !p.probeIsLate()
+		linkWorks := prompt && m.view.Links.Hears(p.ID, m.self)
 		if !linkWorks && !m.view.names(p.Epoch) {
 			cut = append(cut, p.ID)
 		}

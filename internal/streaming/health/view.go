@@ -19,24 +19,27 @@ type View struct {
 	Reports []journal.Silence
 	Summary
 
-	about   map[cluster.BrokerEpoch]findings
-	oneWay  []Link // see Links.oneWay
-	mayPack bool   // all brokers understand journal.Pack
+	about    map[cluster.BrokerEpoch]findings
+	oneWay   []Link // see Links.oneWay
+	mayPack  bool   // all brokers understand journal.Pack
+	mayProbe bool   // all brokers know sickness
 }
 
 // findings is what the reports say about one registration.
 type findings struct {
-	votes     []*journal.Silence // of other brokers that are registered, ordered by their ids
-	disk      *journal.Silence   // its own report of its disk
-	disputed  []cluster.BrokerID // it hears most brokers, but not these
-	confirmed bool               // it has stored a journal.Confirmation
-	reported  bool               // another broker does not hear it
-	named     bool               // it is unresponsive
+	votes      []*journal.Silence // of other brokers that are registered, ordered by their ids
+	suspicions []*journal.Silence // the same for reports with a symptom
+	disk       *journal.Silence   // its own report of its disk
+	disputed   []cluster.BrokerID // it hears most brokers, but not these
+	confirmed  bool               // it has stored a journal.Confirmation
+	reported   bool               // another broker does not hear it
+	named      bool               // it is unresponsive
 }
 
 // Summary is what the controller needs of a View.
 type Summary struct {
 	Verdict journal.Verdict
+	Sick    journal.Sickness
 	Links   Links
 	// RecentLinks also has the links that have just broken or returned, beyond which a follower may lack records. They move no
 	// leader, but are a reason to leave one where it is.
@@ -48,11 +51,19 @@ type Summary struct {
 func Judge(brokers []cluster.Broker, reports []journal.Silence) *View {
 	v := &View{Brokers: brokers, Reports: reports, about: map[cluster.BrokerEpoch]findings{}}
 	v.mayPack = !slices.ContainsFunc(brokers, func(b cluster.Broker) bool { return b.IgnoresPacked })
+	v.mayProbe = !slices.ContainsFunc(brokers, func(b cluster.Broker) bool { return b.IgnoresProbes })
 	var links []Link
 	for i := range reports {
 		links = v.note(&reports[i], links)
 	}
-	v.Verdict = v.verdict()
+	ours := 0 // Apache's brokers watch no other broker
+	for i := range brokers {
+		if brokers[i].Ours {
+			ours++
+		}
+	}
+	v.Verdict = v.verdict(ours)
+	v.Sick = v.sickness(ours)
 	for _, found := range v.Verdict {
 		about := v.about[found.Epoch]
 		about.named = !found.Full
@@ -72,15 +83,16 @@ func (v *View) note(report *journal.Silence, links []Link) []Link {
 	about := v.about[report.BrokerEpoch]
 	own := report.Witness == report.Broker
 	switch {
+	case report.Symptom != "":
+		about.suspicions = v.withWitness(about.suspicions, report)
+		v.about[report.BrokerEpoch] = about
+		return links
 	case own && report.Follower:
 		about.confirmed = true
 	case own:
 		about.disk = cmp.Or(about.disk, report)
-	case !report.Follower && v.Broker(report.Witness) != nil:
-		at, _ := slices.BinarySearchFunc(about.votes, report.Witness, func(vote *journal.Silence, id cluster.BrokerID) int {
-			return cmp.Compare(vote.Witness, id)
-		})
-		about.votes = slices.Insert(about.votes, at, report)
+	case !report.Follower:
+		about.votes = v.withWitness(about.votes, report)
 	}
 	about.reported = about.reported || !own
 	v.about[report.BrokerEpoch] = about
@@ -103,6 +115,17 @@ func (v *View) note(report *journal.Silence, links []Link) []Link {
 	return links
 }
 
+// withWitness adds a report to a list that has one for each registered witness, ordered by their ids.
+func (v *View) withWitness(list []*journal.Silence, report *journal.Silence) []*journal.Silence {
+	at, listed := slices.BinarySearchFunc(list, report.Witness, func(other *journal.Silence, id cluster.BrokerID) int {
+		return cmp.Compare(other.Witness, id)
+	})
+	if listed || v.Broker(report.Witness) == nil {
+		return list
+	}
+	return slices.Insert(list, at, report)
+}
+
 // names reports whether a registration is unresponsive.
 func (v *View) names(epoch cluster.BrokerEpoch) bool { return v.about[epoch].named }
 
@@ -110,7 +133,9 @@ func (v *View) names(epoch cluster.BrokerEpoch) bool { return v.about[epoch].nam
 func (s *Summary) equal(other *Summary) bool {
 	same := func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Replicas == b.Replicas }
 	sameLinks := s.Links.equal(other.Links) && s.RecentLinks.equal(other.RecentLinks)
-	return sameLinks && slices.EqualFunc(s.Verdict, other.Verdict, same) && slices.Equal(s.Order, other.Order)
+	sameSick := slices.EqualFunc(s.Sick, other.Sick, func(a, b journal.SickBroker) bool { return a.Epoch == b.Epoch })
+	sameBrokers := sameSick && slices.EqualFunc(s.Verdict, other.Verdict, same)
+	return sameLinks && sameBrokers && slices.Equal(s.Order, other.Order)
 }
 
 // verdict decides which of the registered brokers are unresponsive. All brokers and tools read
@@ -124,14 +149,8 @@ func (s *Summary) equal(other *Summary) bool {
 // At most half of the brokers are unresponsive: with more, the cause is one that they share, and moving
 // leaders would only add to it. Disks that hang are the first to be left out for that. Brokers that confirm are the
 // last: they failed before the others. Full disks do not count: the controller judges them for each partition.
-func (v *View) verdict() journal.Verdict {
+func (v *View) verdict(ours int) journal.Verdict {
 	brokers := v.Brokers
-	ours := 0 // Apache's brokers watch no other broker
-	for i := range brokers {
-		if brokers[i].Ours {
-			ours++
-		}
-	}
 	var silent, failed, full journal.Verdict
 	for i := range brokers {
 		found, named := judgeOne(&brokers[i], v.about[brokers[i].Epoch], ours)

@@ -20,7 +20,7 @@ type Failover struct {
 }
 
 func (c *Change) isFailover() bool {
-	return c.From >= 0 && slices.Contains([]Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, DiskFull, BrokenLink, Unrecorded}, c.Cause)
+	return c.From >= 0 && slices.Contains([]Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, DiskFull, BrokenLink, Sick, Unrecorded}, c.Cause)
 }
 
 // failoverGap is the longest time between two waves of one failover. It is more than a session takes to end. A broker
@@ -108,6 +108,8 @@ func (o *Overview) happened(f *Failover) string {
 		if len(f.Victims) > 1 {
 			what = "Links of brokers " + and(f.Victims) + " broke"
 		}
+	case Sick:
+		what = subject + verb + " sick"
 	case DiskFull:
 		what = "A disk of " + strings.ToLower(subject[:1]) + subject[1:] + " was full"
 	case DiskHung:

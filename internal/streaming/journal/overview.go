@@ -272,6 +272,8 @@ func (c *Change) ended() string {
 		return who + " stopped answering"
 	case BrokenLink:
 		return "a link between " + who + " and another broker broke"
+	case Sick:
+		return who + " was sick"
 	case DiskFull:
 		return "a disk of " + who + " was full"
 	case DiskHung:

@@ -23,12 +23,18 @@ type Silence struct {
 	// Also has the ids of more brokers beyond broken links, with commas. It means their registrations up to AsOf. See Pack.
 	Also string              `json:"also,omitempty"`
 	AsOf cluster.BrokerEpoch `json:"as_of_broker_epoch,omitempty"`
+	// Symptom is set if the broker answers, but is much slower than others. The report is then neither a vote nor a link.
+	// Until is when it ends, unless the symptom returns.
+	Symptom Symptom   `json:"symptom,omitempty"`
+	Until   time.Time `json:"until,omitzero"`
 }
 
 // Same reports whether two reports are the same znode.
 func (s Silence) Same(other Silence) bool {
 	sameEnds := s.Witness == other.Witness && s.BrokerEpoch == other.BrokerEpoch
-	return sameEnds && s.Full == other.Full && s.Follower == other.Follower && s.Also == other.Also && s.AsOf == other.AsOf
+	sameLinks := s.Follower == other.Follower && s.Also == other.Also && s.AsOf == other.AsOf
+	sameSymptom := s.Symptom == other.Symptom && s.Until.UnixMilli() == other.Until.UnixMilli()
+	return sameEnds && sameLinks && sameSymptom && s.Full == other.Full
 }
 
 // Confirmation is a broker's report that no ping has reached it since it was found silent. It has the form of a
@@ -112,8 +118,9 @@ const TroubleTag = 10010
 
 // Trouble is what a broker knows of silent faults.
 type Trouble struct {
-	Unresponsive Verdict `json:"unresponsive,omitempty"`
-	Isolated     bool    `json:"isolated,omitempty"` // the broker itself is, so its metadata are outdated
+	Unresponsive Verdict  `json:"unresponsive,omitempty"`
+	Sick         Sickness `json:"sick,omitempty"`
+	Isolated     bool     `json:"isolated,omitempty"` // the broker itself is, so its metadata are outdated
 }
 
 // Verdict has the unresponsive brokers, ordered by id. It is never changed.

@@ -35,6 +35,7 @@ const (
 	DiskHung   Cause = "disk-hung"  // a write to a log directory did not end
 	DiskFull   Cause = "disk-full"  // a log directory had no room for producers
 	BrokenLink Cause = "link"       // two brokers did not hear each other; the fault can be at either one
+	Sick       Cause = "sick"       // the broker was much slower than the others
 	Leaderless Cause = "leaderless" // there was no leader, and now a replica can lead
 	Preferred  Cause = "preferred"  // leadership returned to the preferred replica
 	Reassigned Cause = "reassigned" // the partition moves to other brokers
@@ -42,7 +43,7 @@ const (
 )
 
 // Causes are all causes for which a controller elects a leader.
-var Causes = []Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, DiskFull, BrokenLink, Leaderless, Preferred, Reassigned}
+var Causes = []Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, DiskFull, BrokenLink, Sick, Leaderless, Preferred, Reassigned}
 
 // Rule is why the new leader was chosen.
 type Rule string

@@ -139,7 +139,7 @@ func (r *Replica) maybeExpand(follower *remote, env *Environment) *Change {
 	if follower.ineligible && env.Now-follower.refusedAt < Instant(refusalPause) {
 		return nil
 	}
-	if follower.logEnd < r.highWatermark || follower.logEnd < r.epochStartOffset || !env.Alive(follower.id) {
+	if follower.logEnd < r.highWatermark || follower.logEnd < r.epochStartOffset || !r.mayJoin(follower, env) {
 		return nil
 	}
 	return r.propose(expand, append(slices.Clone(r.isr.committed), follower.id))

@@ -55,6 +55,14 @@ type Environment struct {
 	Silent func(cluster.BrokerID) bool
 	// Untold reports whether the controller cannot reach a follower; nil if it reaches all.
 	Untold func(cluster.BrokerID) bool
+	// Sick reports whether a follower's broker is much slower than the others; nil if none is.
+	Sick func(cluster.BrokerID) bool
+}
+
+// mayJoin reports whether the controller would add a follower to the ISR. It adds a sick one only where that is needed.
+func (r *Replica) mayJoin(follower *remote, env *Environment) bool {
+	unwanted := env.Sick != nil && env.Sick(follower.id) && len(r.isr.committed) >= max(2, env.MinISR)
+	return env.Alive(follower.id) && !unwanted
 }
 
 // silent reports whether no fetch of this partition is to be expected. A follower that cannot learn of the current
@@ -357,7 +365,7 @@ func (r *Replica) advanceHighWatermark(env *Environment) bool {
 			continue
 		}
 		joining := func() bool {
-			return !follower.ineligible && r.caughtUp(follower, env.Now) && env.Alive(follower.id) && !r.silent(follower, env)
+			return !follower.ineligible && r.caughtUp(follower, env.Now) && r.mayJoin(follower, env) && !r.silent(follower, env)
 		}
 		if slices.Contains(maximal, follower.id) || joining() {
 			candidate = follower.logEnd

@@ -81,6 +81,7 @@ type brokerExtension struct {
 	UncleanStop    *bool               `json:"unclean_stop,omitempty"`
 	KnowsEligible  bool                `json:"knows_eligible,omitempty"`
 	KnowsPacked    bool                `json:"knows_packed_links,omitempty"`
+	KnowsProbes    bool                `json:"knows_probes,omitempty"`
 	FirstEpoch     cluster.BrokerEpoch `json:"first_broker_epoch,omitempty"`
 	EpochFloor     cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
 	OrphanedTopics []string            `json:"forgotten_topic_ids,omitempty"`
@@ -123,6 +124,7 @@ func EncodeBroker(broker *cluster.Broker, nowMs int64) []byte {
 	if broker.Ours {
 		doc.UncleanStop, doc.KnowsEligible = &broker.Ours, !broker.IgnoresEligible
 		doc.KnowsPacked = !broker.IgnoresPacked
+		doc.KnowsProbes = !broker.IgnoresProbes
 	}
 	return mustMarshal(doc)
 }
@@ -169,6 +171,7 @@ func DecodeBroker(id cluster.BrokerID, data []byte) (cluster.Broker, error) {
 	broker.Rack, broker.Ours, broker.Ancient = doc.Rack, doc.UncleanStop != nil, doc.Version < brokerVersion
 	broker.IgnoresEligible = broker.Ours && !doc.KnowsEligible
 	broker.IgnoresPacked = broker.Ours && !doc.KnowsPacked
+	broker.IgnoresProbes = broker.Ours && !doc.KnowsProbes
 	broker.FirstEpoch, broker.EpochFloor, broker.LacksRecords = doc.FirstEpoch, doc.EpochFloor, doc.LacksRecords
 	if err := parseTopicIDs(&broker.OrphanedTopics, doc.OrphanedTopics); err != nil {
 		return broker, malformed(what, data, err)

@@ -23,6 +23,9 @@ func silencePath(report *journal.Silence) string {
 	if report.Packed() { // likewise
 		path += fmt.Sprintf("-%08x", crc32.ChecksumIEEE(fmt.Append(nil, report.Also, "@", report.AsOf)))
 	}
+	if report.Symptom != "" { // likewise
+		path += fmt.Sprintf("-%s-%d", report.Symptom, max(report.Until.UnixMilli(), 0))
+	}
 	if report.Follower {
 		path += "-follower"
 	}

@@ -58,7 +58,8 @@ func (m *Manager) sampleLags() {
 func (h *hosted) mayStayLocked(status *health.Status) bool {
 	m := h.m
 	confirms := func(id cluster.BrokerID) bool {
-		return id != m.config.Self && m.activity.unconfirmedFor(id, m.now()) < 2*tickInterval
+		clogged := slices.Contains(status.Clogged, id) // its fetch on a new connection shows no progress
+		return id != m.config.Self && !clogged && m.activity.unconfirmedFor(id, m.now()) < 2*tickInterval
 	}
 	undisputed := status.Standing == cluster.Trusted && !status.Contested
 	return undisputed || status.Unopposed || slices.ContainsFunc(h.replica.ISR(), confirms)

@@ -36,6 +36,9 @@ func (m *Manager) newFetchers() *fetcher.Set {
 // Stalled is fetcher.Set.Stalled for this broker's followers.
 func (m *Manager) Stalled(leader cluster.BrokerID) bool { return m.fetchers.Stalled(leader) }
 
+// Copied returns the bytes that this broker has fetched from leaders.
+func (m *Manager) Copied() int64 { return m.fetchers.Received() }
+
 // SetNumFetchers changes Config.NumFetchers, and moves partitions to their new fetchers.
 func (m *Manager) SetNumFetchers(perLeader int) {
 	if !m.fetchers.SetPerLeader(perLeader) {

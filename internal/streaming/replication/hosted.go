@@ -46,6 +46,7 @@ type hosted struct {
 	hasEligible atomic.Bool // partition.Replica.HasEligible; the same
 	lowerStart  atomic.Pointer[lowerStart]
 
+	newLeaderUntil   atomic.Int64 // Manager.now; see gapError
 	unthrottledUntil atomic.Int64 // Manager.now; see noteLevelLocked
 
 	fetching   fetcher.Handle
@@ -125,7 +126,8 @@ func (p *hostedPartitions) of(topic string) (hosts []*hosted) {
 }
 
 func (h *hosted) environment() partition.Environment {
-	return partition.Environment{Now: h.m.now(), MinISR: h.minISR, Alive: h.m.aliveFunc, Silent: h.m.silentFunc, Untold: h.m.untoldFunc}
+	m := h.m
+	return partition.Environment{Now: m.now(), MinISR: h.minISR, Alive: m.aliveFunc, Silent: m.silentFunc, Untold: m.untoldFunc, Sick: m.sickFunc}
 }
 
 func (h *hosted) leaderHint() LeaderHint {

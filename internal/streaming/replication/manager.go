@@ -49,8 +49,8 @@ type Manager struct {
 	ending      atomic.Bool // see SetEnding
 	closed      atomic.Bool // see SetClosed
 
-	// These are m.alive, m.silent and m.untold. Made once, they cost no allocation.
-	aliveFunc, silentFunc, untoldFunc func(cluster.BrokerID) bool
+	// These are m.alive, m.silent, m.untold and m.sick. Made once, they cost no allocation.
+	aliveFunc, silentFunc, untoldFunc, sickFunc func(cluster.BrokerID) bool
 }
 
 // New returns a manager that hosts no partition yet.
@@ -66,7 +66,7 @@ func newManager(config Config, runner background.Runner) *Manager {
 		started:    runner.Now(),
 		throttles:  newThrottles(&config, runner.Now),
 	}
-	m.aliveFunc, m.silentFunc, m.untoldFunc = m.alive, m.silent, m.untold
+	m.aliveFunc, m.silentFunc, m.untoldFunc, m.sickFunc = m.alive, m.silent, m.untold, m.sick
 	m.wheel = newWheel(m.since, runner)
 	m.partitions.byTP, m.partitions.byTopic = map[cluster.TopicPartition]*hosted{}, map[string]map[int32]*hosted{}
 	m.fetchers = m.newFetchers()

@@ -62,6 +62,8 @@ const (
 	// epoch it is only shortRefusal: another leader may have stored the batch, and the topic may have been emptied.
 	shortRefusal = 10 * time.Second
 	longRefusal  = 15 * time.Minute
+	// newLeadership outlasts the times at which a former leader disconnects its clients.
+	newLeadership = 20 * time.Second
 	// heldBackMax is far more than a producer has in flight. One that sends so many later batches will not repeat the
 	// first: it has had its acknowledgement, and what was refused was a late copy.
 	heldBackMax = 50
@@ -115,10 +117,14 @@ func (m *Manager) NoteRefusal(part *AppendPart, err error) {
 	if part.Sequenced == nil || !kerr.IsRetriable(err) || errors.Is(err, kerr.CorruptMessage) || len(part.TP.Topic) > topicNameMax {
 		return
 	}
+	m.noteRefusalOf(part.Sequenced.BaseSequence(), part, err)
+}
+
+func (m *Manager) noteRefusalOf(sequence int32, part *AppendPart, err error) {
 	image := m.config.Metadata.Image()
 	state, _ := image.Partition(part.TP)
 	entry := refusedBatch{
-		sequence: part.Sequenced.BaseSequence(), cause: err, at: m.running(),
+		sequence: sequence, cause: err, at: m.running(),
 		topicID: image.TopicID(part.TP.Topic), leaderEpoch: state.LeaderEpoch,
 	}
 	if errors.Is(err, errNotLeader) || errors.Is(err, kerr.UnknownTopicOrPartition) {
@@ -151,7 +157,15 @@ func (m *Manager) CheckOrder(part *AppendPart, log *commitlog.Log) error {
 }
 
 // gapError returns the error for a part that its log has found to be out of sequence.
+//
+// A new leader assumes once that its predecessor has refused the missing batch. If the connection to that one has broken, librdkafka can
+// send the next batch first, and takes OUT_OF_ORDER_SEQUENCE_NUMBER for fatal then.
 func (m *Manager) gapError(part *AppendPart, err error) error {
+	h := m.partitions.get(part.TP)
+	newLeader := h != nil && int64(m.now()) < h.newLeaderUntil.Load()
+	if _, found := m.earlier(part); newLeader && !found && part.Sequenced != nil {
+		m.noteRefusalOf((part.Sequenced.BaseSequence()-1)&math.MaxInt32, part, errNotLeader)
+	}
 	if first, found := m.earlier(part); found && m.running() < first.at+shortRefusal && m.refused.mask(part) {
 		return first.cause
 	}

@@ -328,15 +328,26 @@ func (m *Manager) tick(ctx context.Context) {
 type tickState struct {
 	lastISRCheck partition.Instant
 	pausesSeen   uint64
+	paused       time.Duration     // Manager.Paused at the last of them
 	silent       bool              // a follower was silent at the last tick
 	lastDrop     partition.Instant // the end of the last search for their partitions
+}
+
+// excusePause delays the next check of the followers' lag, because they could not fetch from a paused process. Short pauses
+// delay it only by their own time, or frequent ones would prevent it.
+func (s *tickState) excusePause(now partition.Instant, pause, lagTime time.Duration) {
+	s.lastISRCheck = min(s.lastISRCheck.Add(pause), now)
+	if pause >= lagTime/4 {
+		s.lastISRCheck = now
+	}
 }
 
 func (m *Manager) tickOnce(state *tickState) {
 	now, gap := m.right.beat()
 	if pauses := m.right.pauses.Load(); gap >= m.config.PauseLimit || pauses != state.pausesSeen {
 		state.pausesSeen = pauses
-		state.lastISRCheck = now // followers could not fetch from a paused process
+		state.excusePause(now, max(gap, m.Paused()-state.paused), m.config.ReplicaLagTimeMax)
+		state.paused = m.Paused()
 		m.activity.reset(now)
 	}
 	// A follower has to be silent at two ticks: its last fetch may only be read now.

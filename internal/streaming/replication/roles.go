@@ -348,6 +348,9 @@ func (w *roleWork) makeLeader(t *transition) {
 	if !accepted {
 		return
 	}
+	if !wasLeader && t.assignment.LeaderEpoch > 0 && len(t.assignment.Replicas) > 1 {
+		h.newLeaderUntil.Store(int64(env.Now.Add(newLeadership)))
+	}
 	if !wasLeader && m.leaving.Load() { // it is about to hand over again, and may have no time left for a backlog
 		h.replica.Drain(cluster.FinalDrain, math.MaxInt64)
 	}

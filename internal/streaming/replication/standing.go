@@ -56,6 +56,10 @@ func (m *Manager) untold(id cluster.BrokerID) bool {
 	return slices.Contains(m.standing.status.Load().Untold, id)
 }
 
+func (m *Manager) sick(id cluster.BrokerID) bool {
+	return slices.Contains(m.standing.status.Load().Sick, id)
+}
+
 // Awaited reports whether a follower has just stopped fetching. The witness then has to find out why before a hold ends.
 func (m *Manager) Awaited(id cluster.BrokerID) bool {
 	unconfirmed := m.activity.unconfirmedFor(id, m.now())

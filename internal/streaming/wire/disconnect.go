@@ -117,6 +117,25 @@ func (s *Server) DisconnectOrderly(stays func(cluster.TopicPartition) bool) {
 	})
 }
 
+// Dismiss is DisconnectOrderly for a machine whose link loses packets. A close with unread requests would be a reset, so it
+// first ends only its own side, for as long as the kernel may need to get that through.
+func (s *Server) Dismiss(stays func(cluster.TopicPartition) bool) {
+	s.eachClient(stays, func(c *conn) {
+		if c.doubles.Load() {
+			c.spared.Store(true)
+			return
+		}
+		c.ending.Store(true)
+		if !c.halfClosed.Swap(true) {
+			c.closeWrite()
+			time.AfterFunc(dismissWait, c.disconnect)
+		}
+	})
+}
+
+// dismissWait is how long a client has to close its side after Dismiss.
+const dismissWait = 5 * time.Second
+
 // eachClient leaves out the brokers of understudy. They learn of new leaders in time, and may be unable to connect again.
 // It also leaves out the clients that are tied to a partition that stays here: they would only repeat or lose records.
 func (s *Server) eachClient(stays func(cluster.TopicPartition) bool, do func(*conn)) {

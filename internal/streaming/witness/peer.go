@@ -10,6 +10,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
+	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/wire"
 )
 
@@ -83,7 +84,7 @@ func (w *Witness) ping(p *health.Peer, askList bool) {
 		case w.mu.connections[p] != connection:
 		case err != nil:
 			p.Failed(closedHere(err))
-			w.dropLocked(p)
+			w.dropLocked(w.mu.connections, p)
 		default:
 			p.Answered(w.config.Runner.Now(), w.answerOf(p.ID, response))
 		}
@@ -102,9 +103,9 @@ func (w *Witness) answerOf(peer cluster.BrokerID, response kmsg.Response) health
 }
 
 // dropLocked leaves the closing to a task, because that calls back the ping in flight.
-func (w *Witness) dropLocked(p *health.Peer) {
-	if connection := w.mu.connections[p]; connection != nil {
-		delete(w.mu.connections, p)
+func (w *Witness) dropLocked(from map[*health.Peer]peers.Connection, p *health.Peer) {
+	if connection := from[p]; connection != nil {
+		delete(from, p)
 		w.config.Runner.Do(connection.Close)
 	}
 }

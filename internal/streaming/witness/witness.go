@@ -3,6 +3,7 @@ package witness
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -56,11 +57,13 @@ type Witness struct {
 	// The answer to a ping takes no lock.
 	pinged atomic.Bool  // since the last tick
 	pong   atomic.Int32 // its error code
+	vitals atomic.Pointer[health.Vitals]
 
 	mu struct {
 		sync.Mutex
 		monitor     *health.Monitor
 		connections map[*health.Peer]peers.Connection // for pings
+		probes      map[*health.Peer]peers.Connection // for probes, while none is in flight
 	}
 }
 
@@ -70,6 +73,8 @@ func New(config Config) *Witness {
 	w := &Witness{config: config, viewChanged: queue.NewSignal(), changed: queue.NewSignal()}
 	w.mu.monitor = health.NewMonitor(config.Self, config.Listener, config.Timeout)
 	w.mu.connections = map[*health.Peer]peers.Connection{}
+	w.mu.probes = map[*health.Peer]peers.Connection{}
+	w.vitals.Store(&health.Vitals{})
 	w.view.Store(&health.View{})
 	w.wanted.Store(new([]journal.Silence))
 	return w
@@ -89,8 +94,9 @@ func (w *Witness) Stop() {
 	w.config.Runner.Stop()
 	w.config.Runner.Join()
 	w.mu.Lock()
-	open := w.mu.connections
+	open := slices.AppendSeq(slices.Collect(maps.Values(w.mu.connections)), maps.Values(w.mu.probes))
 	w.mu.connections = nil
+	w.mu.probes = nil
 	w.mu.Unlock()
 	for _, connection := range open {
 		connection.Close()
@@ -102,6 +108,9 @@ func (w *Witness) View() *health.View { return w.view.Load() }
 
 // Verdict returns the unresponsive brokers, as last read.
 func (w *Witness) Verdict() journal.Verdict { return w.view.Load().Verdict }
+
+// Sick returns the sick brokers, as last read.
+func (w *Witness) Sick() journal.Sickness { return w.view.Load().Sick }
 
 // Unresponsive returns the ids in the verdict, without those of brokers whose disk is only full.
 func (w *Witness) Unresponsive() (ids []cluster.BrokerID) {
@@ -152,10 +161,14 @@ func (w *Witness) step(ctx context.Context, now time.Time, tick *health.Tick) he
 	w.mu.Lock()
 	decision := w.mu.monitor.Step(now, w.view.Load(), local, tick)
 	for _, p := range decision.Close {
-		w.dropLocked(p)
+		w.dropLocked(w.mu.connections, p)
+		w.dropLocked(w.mu.probes, p)
 	}
 	w.mu.Unlock()
 	w.pong.Store(int32(codeOf(decision.Pong)))
+	if *w.vitals.Load() != decision.Vitals {
+		w.vitals.Store(new(decision.Vitals))
+	}
 	if decision.Reports != nil {
 		w.wanted.Store(decision.Reports)
 		w.changed.Wake()
@@ -163,6 +176,9 @@ func (w *Witness) step(ctx context.Context, now time.Time, tick *health.Tick) he
 	w.config.Broker.Apply(&decision)
 	for _, p := range decision.Ping {
 		w.ping(p, !local.Connected)
+	}
+	for _, p := range decision.Probe {
+		w.config.Runner.Do(func() { w.probe(ctx, p) })
 	}
 	for _, dial := range decision.Dial {
 		w.config.Runner.Do(func() { w.dial(ctx, dial) })

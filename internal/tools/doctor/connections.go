@@ -47,7 +47,7 @@ func CheckLinks(running []int32, unresponsive journal.Verdict, silences []journa
 				unheard = append(unheard, int32(id))
 			}
 		}
-		if len(unheard) > 0 && responsive(report.Witness) {
+		if report.Symptom == "" && len(unheard) > 0 && responsive(report.Witness) {
 			found.add(Warning, fmt.Sprintf("Broker %d has got no answer from %s since %s.", report.Witness, admin.BrokerList(unheard), admin.TimeText(report.Since)),
 				"Check the network and the firewalls between the two. Replication between them may have stopped.").Kind = BrokenLink
 		}

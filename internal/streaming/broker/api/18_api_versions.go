@@ -46,6 +46,10 @@ func (h *clusterHandlers) handleApiVersions(request *wire.Request) {
 		request.Reply(h.witness.Pong(response))
 		return
 	}
+	if h.isPing(request) && h.witness.AnswerProbe(body, response) {
+		request.Reply(response)
+		return
+	}
 	if request.ClientID == witness.ClientID && body.ClientSoftwareName == witness.TrialName {
 		response.ErrorCode = refusal.Code(h.may(request, access.ClusterAction, access.Cluster))
 		request.Reply(response)

@@ -72,6 +72,7 @@ type Parts struct {
 	Quotas        *Quotas
 	Kafka4        *upgrade.Notes
 	Standby       Standby
+	Traffic       *Traffic                    // nil: the handlers have their own
 	WayBack       func() *interbroker.WayBack // it may wait
 	Faults        *faults.Broker              // nil: none
 
@@ -87,7 +88,7 @@ type node struct {
 	auditLog *slog.Logger
 	runner   background.Runner // the clock, and tasks that end with running
 	running  context.Context
-	traffic  traffic
+	traffic  *Traffic
 	quotas   *Quotas
 	kafka4   *upgrade.Notes
 	standby  Standby
@@ -201,7 +202,7 @@ type Handlers struct {
 func Serve(server *wire.Server, p *Parts) *Handlers {
 	n := &node{
 		id: p.ID, config: p.Config, metadata: p.Metadata, logger: p.Logger, runner: p.Runner, running: p.Running,
-		quotas: p.Quotas, kafka4: p.Kafka4, standby: p.Standby, wayBack: p.WayBack, authorizer: p.Authorizer, auditLog: p.Audit,
+		quotas: p.Quotas, kafka4: p.Kafka4, standby: p.Standby, wayBack: p.WayBack, traffic: cmp.Or(p.Traffic, new(Traffic)), authorizer: p.Authorizer, auditLog: p.Audit,
 		newStore: p.Store, newControllerStore: p.ControllerStore, storeTimeout: cmp.Or(p.StoreTimeout, storeTimeout),
 		layers: p.Layers, autoCreate: p.AutoCreate, senders: p.Senders, mixed: p.Mixed, sizes: p.Sizes,
 	}

@@ -96,9 +96,9 @@ func (h *clusterHandlers) unlisted(image *metadata.Image, id cluster.BrokerID) b
 
 // addTrouble answers journal.TroubleTag.
 func (h *clusterHandlers) addTrouble(request *wire.Request, response *kmsg.MetadataResponse) {
-	trouble := journal.Trouble{Unresponsive: h.witness.Verdict(), Isolated: h.standing() == cluster.Isolated}
+	trouble := journal.Trouble{Unresponsive: h.witness.Verdict(), Sick: h.witness.Sick(), Isolated: h.standing() == cluster.Isolated}
 	_, asked := cluster.Tagged(&request.Body.(*kmsg.MetadataRequest).UnknownTags, journal.TroubleTag)
-	if !asked || len(trouble.Unresponsive) == 0 && !trouble.Isolated {
+	if !asked || len(trouble.Unresponsive)+len(trouble.Sick) == 0 && !trouble.Isolated {
 		return
 	}
 	if h.may(request, access.Describe, access.Cluster) != nil {

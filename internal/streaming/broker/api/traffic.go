@@ -9,9 +9,9 @@ import (
 	"understudy/internal/streaming/replication"
 )
 
-// traffic counts the requests and records of producers and consumers, and the bytes that followers
+// Traffic counts the requests and records of producers and consumers, and the bytes that followers
 // fetch.
-type traffic struct {
+type Traffic struct {
 	all    topicTraffic
 	topics sync.Map // by name: *topicTraffic
 
@@ -26,7 +26,7 @@ type topicTraffic struct {
 }
 
 // each calls add for the counters of a topic, and for those of all topics together.
-func (t *traffic) each(topic string, add func(*topicTraffic)) {
+func (t *Traffic) each(topic string, add func(*topicTraffic)) {
 	of, found := t.topics.Load(topic)
 	if !found {
 		of, _ = t.topics.LoadOrStore(topic, new(topicTraffic))
@@ -36,7 +36,7 @@ func (t *traffic) each(topic string, add func(*topicTraffic)) {
 }
 
 // produced counts an append to a partition.
-func (t *traffic) produced(tp cluster.TopicPartition, bytes int, result *replication.AppendResult) {
+func (t *Traffic) produced(tp cluster.TopicPartition, bytes int, result *replication.AppendResult) {
 	t.each(tp.Topic, func(of *topicTraffic) {
 		of.produces.Add(1)
 		if result.Err != nil {
@@ -50,7 +50,7 @@ func (t *traffic) produced(tp cluster.TopicPartition, bytes int, result *replica
 }
 
 // fetched counts one partition of a Fetch response.
-func (t *traffic) fetched(topic string, follower bool, result *replication.FetchResult) {
+func (t *Traffic) fetched(topic string, follower bool, result *replication.FetchResult) {
 	bytes := 0
 	if result.Slice != nil {
 		bytes = result.Slice.Size()
@@ -69,7 +69,7 @@ func (t *traffic) fetched(topic string, follower bool, result *replication.Fetch
 }
 
 // forget drops the counters of topics that no longer exist.
-func (t *traffic) forget(exists func(topic string) bool) {
+func (t *Traffic) forget(exists func(topic string) bool) {
 	t.topics.Range(func(topic, _ any) bool {
 		if !exists(topic.(string)) {
 			t.topics.Delete(topic)
@@ -79,7 +79,7 @@ func (t *traffic) forget(exists func(topic string) bool) {
 }
 
 // metrics returns each metric for all topics together, and for each topic.
-func (t *traffic) metrics() []metric.Metric {
+func (t *Traffic) metrics() []metric.Metric {
 	list := t.all.metrics(nil)
 	t.topics.Range(func(topic, of any) bool {
 		list = append(list, of.(*topicTraffic).metrics([]metric.Label{{Name: "topic", Value: topic.(string)}})...)
@@ -109,4 +109,9 @@ func (h *Handlers) Metrics() []metric.Metric {
 	image := h.metadata.Image()
 	h.traffic.forget(func(topic string) bool { return image.Topic(topic) != nil })
 	return h.traffic.metrics()
+}
+
+// Totals returns the bytes of records that producers have written here, and that consumers and followers have fetched.
+func (t *Traffic) Totals() (produced, fetched int64) {
+	return t.all.bytesIn.Load(), t.all.bytesOut.Load() + t.replicationOut.Load()
 }
