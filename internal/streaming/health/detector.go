@@ -69,6 +69,11 @@ func (d *detector) nearlyOverdue(interval time.Duration) bool {
 	return d.waited > 0 && d.waited+2*interval+interval/2 >= d.timeout()
 }
 
+// overdue reports whether an answer is late by the clock. A process that pauses all the time finds no broker silent.
+func (d *detector) overdue(now time.Time) bool {
+	return d.heard && !d.since.IsZero() && now.Sub(d.since) > d.limit()+d.handshake
+}
+
 func (d *detector) asked(now time.Time) {
 	if d.since.IsZero() {
 		d.since = now
@@ -97,7 +102,7 @@ func (d *detector) answered(began, now time.Time) {
 	} else if delay := now.Sub(d.since); d.describesLink(delay) {
 		d.peak = max(d.peak, delay)
 		d.delay = delay
-		d.nearest = min(delay, cmp.Or(d.nearest, delay))
+		d.nearest = max(min(delay, cmp.Or(d.nearest, delay)), 1) // 0 is unknown
 		d.usual = min(delay, d.usual+delay/16)
 	}
 	d.heard = true

@@ -24,6 +24,7 @@ type fleet struct {
 	lockedOut  bool // new connections fail
 	handshake  time.Duration
 	pings      int
+	probes     int
 }
 
 type node struct {
@@ -33,12 +34,16 @@ type node struct {
 	noEnsemble           bool
 	blind                bool // its coordinator takes reports, and shows no change
 	disk                 Disk
+	delay, probeDelay    time.Duration // that its machine adds to a round trip of pings, and of probes
+	rate                 int64         // the bytes that it sends in a second
+	traffic              Traffic
 	stored               []journal.Silence
 	inFlight             []func() (over bool)
 
 	pinged                         bool
 	pong                           Answer
 	status                         Status
+	vitals                         Vitals
 	reconnects, flushes            int
 	freedReadersAt, freedClientsAt []time.Time
 }
@@ -103,7 +108,8 @@ func (f *fleet) stepAll(ticks bool) {
 			if n.disk.Directory != "" {
 				n.disk.WriteFor++
 			}
-			tick = &Tick{Disk: n.disk, Awaited: func(cluster.BrokerID) bool { return false }}
+			n.traffic.Out += n.rate / second
+			tick = &Tick{Disk: n.disk, Traffic: n.traffic, Awaited: func(cluster.BrokerID) bool { return false }}
 			tick.Pinged, n.pinged = n.pinged, false
 			tick.Stalled = func(id cluster.BrokerID) bool { return f.stalled(n.self, id) }
 		}
@@ -131,7 +137,15 @@ func (f *fleet) apply(n *node, d Decision) {
 	}
 	for _, p := range d.Ping {
 		f.pings++
-		n.inFlight = append(n.inFlight, func() bool { return f.answer(n, p) })
+		due := f.now.Add(n.delay + f.at(p.ID).delay)
+		n.inFlight = append(n.inFlight, func() bool { return !f.now.Before(due) && f.answer(n, p) })
+	}
+	n.vitals = d.Vitals
+	for _, p := range d.Probe {
+		f.probes++
+		p.ProbeSent()
+		sent := f.now
+		n.inFlight = append(n.inFlight, func() bool { return f.answerProbe(n, p, f.now.Sub(sent)) })
 	}
 	for _, dial := range d.Dial {
 		n.inFlight = append(n.inFlight, func() bool { return f.accept(n, dial) })
@@ -150,6 +164,19 @@ func (f *fleet) answer(n *node, p *Peer) bool {
 	default:
 		f.at(p.ID).pinged = true
 		p.Answered(f.now, f.at(p.ID).pong)
+	}
+	return true
+}
+
+func (f *fleet) answerProbe(n *node, p *Peer, waited time.Duration) bool {
+	other := f.at(p.ID)
+	switch {
+	case waited >= ProbeTimeout(floor):
+		p.ProbeFailed(true)
+	case !f.reaches(n, p) || waited < n.delay+n.probeDelay+other.delay+other.probeDelay:
+		return false
+	default:
+		p.ProbeAnswered(other.vitals)
 	}
 	return true
 }

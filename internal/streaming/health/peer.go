@@ -236,6 +236,7 @@ func (p *Peer) Failed(closedHere bool) {
 // Answered ends a ping.
 func (p *Peer) Answered(now time.Time, answer Answer) {
 	p.answered(p.dialledAt, now)
+	p.present.delay = max(p.present.delay, p.delay-p.nearest)
 	p.pinging = false
 	p.answer = answer
 	if answer.Listed {

@@ -1,7 +1,8 @@
 package health
 
 import (
-	"math/bits"
+	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -20,9 +21,9 @@ const (
 	second       = 10         // ticks
 	examined     = 10         // the last seconds, whose marks count
 	sparingPause = 5 * second // between the probes of a sick broker
-	// A peer is reported with marksMin marks, if that is standsOut times as many as most other peers have.
-	marksMin  = 5
-	standsOut = 3
+	// A peer is reported with marksMin marks, if most other peers were slow in a third as many seconds, at a third of its delay.
+	marksMin = 5
+	contrast = 3
 	// An answer is late after a tick, and after so many times the shortest round trip of its link.
 	roundTripsMax = 3
 	// A disk is slow if a write takes a tick, and so many times as long as at most other peers.
@@ -61,14 +62,20 @@ type examination struct {
 	wasLate     bool          // the last answer was
 	vitals      Vitals
 
-	ticks   int             // of the present second
-	symptom journal.Symptom // of the present second; "": none
-	marks   uint16          // a bit for each past second with a symptom; the lowest is the latest
+	ticks   int // of the present second
+	present finding
+	past    [examined]finding // the latest first
 	latest  journal.Symptom
 
 	suspicion *journal.Silence // the report; nil: there is none
 	wellFor   int              // ticks since it last stood out
 	relapses  int
+}
+
+// finding is what a witness has seen of a peer in one second.
+type finding struct {
+	symptom journal.Symptom // "": the second has no mark
+	delay   time.Duration   // of the slowest answer to a ping, beyond the link's shortest round trip
 }
 
 // ProbeSent notes that the probe has a connection.
@@ -145,11 +152,36 @@ func (m *Monitor) examine(now time.Time, tick *Tick) {
 		}
 	}
 	for _, p := range compared {
-		marks := p.markCount()
-		if marks >= marksMin && mostOthers(p, compared, func(other *Peer) bool { return standsOut*other.markCount() <= marks }) {
+		if m.standsOut(p, compared) {
 			m.suspect(now, p)
 		}
 	}
+}
+
+// standsOut compares a peer's marks with the seconds in which the others were at all slow. Among peers that are all about
+// a tick late, chance decides which ones get marks.
+func (m *Monitor) standsOut(p *Peer, compared []*Peer) bool {
+	marks := p.slowSeconds(math.MaxInt64)
+	if marks < marksMin {
+		return false
+	}
+	var delays []time.Duration
+	for _, f := range p.past {
+		delays = append(delays, f.delay)
+	}
+	slices.Sort(delays)
+	similar := max(delays[examined-marksMin], m.interval) / contrast
+	return mostOthers(p, compared, func(other *Peer) bool { return contrast*other.slowSeconds(similar) <= marks })
+}
+
+// slowSeconds counts those with a mark, or with at least this delay.
+func (p *Peer) slowSeconds(delay time.Duration) (count int) {
+	for _, f := range p.past {
+		if f.symptom != "" || f.delay >= delay {
+			count++
+		}
+	}
+	return count
 }
 
 // probeIsDue takes the peer's place in the ring. A follower that has just stopped fetching gets a probe out of turn: if
@@ -169,27 +201,26 @@ func (m *Monitor) sparesLink(p *Peer) bool { return p.suspicion != nil || m.isSi
 func (m *Monitor) mark(p *Peer, compared []*Peer) {
 	switch {
 	case p.isLate(p.waited):
-		p.symptom = journal.LateAnswers
-	case p.symptom != "":
+		p.present.symptom = journal.LateAnswers
+	case p.present.symptom != "":
 	case p.probeIsLate(), p.wasLate && m.sparesLink(p):
-		p.symptom = journal.LateProbes
+		p.present.symptom = journal.LateProbes
 	case m.hasSlowDisk(p, compared):
-		p.symptom = journal.SlowDisk
+		p.present.symptom = journal.SlowDisk
 	}
 	p.examination.ticks++
 	if p.examination.ticks < second {
 		return
 	}
-	p.marks <<= 1
-	if p.symptom != "" && !isBusiest(p, compared) {
-		p.marks |= 1
-		p.latest = p.symptom
+	if isBusiest(p, compared) {
+		p.present = finding{}
 	}
+	copy(p.past[1:], p.past[:])
+	p.past[0] = p.present
+	p.latest = cmp.Or(p.present.symptom, p.latest)
 	p.examination.ticks = 0
-	p.symptom = ""
+	p.present = finding{}
 }
-
-func (p *Peer) markCount() int { return bits.OnesCount16(p.marks & (1<<examined - 1)) }
 
 func (m *Monitor) hasSlowDisk(p *Peer, compared []*Peer) bool {
 	delay := p.vitals.DiskDelay

@@ -47,6 +47,7 @@ type position struct {
 type evidence struct {
 	connected     bool
 	peers, silent int
+	missing       int  // peers that are silent, or would be if this process had not paused
 	reported      int  // of the silent peers, those that are unresponsive
 	prompt        int  // peers whose answers are on time; one that is new is neither prompt nor silent
 	working       int  // of those, the ones that are not isolated, and whose disks answer
@@ -63,6 +64,9 @@ type evidence struct {
 func (m *Monitor) gatherEvidence(now time.Time) {
 	e := evidence{connected: m.local.Connected, peers: len(m.peers), listedAt: now}
 	for _, p := range m.peers {
+		if p.unheard || p.overdue(now) {
+			e.missing++
+		}
 		if p.unheard {
 			e.silent++
 			if m.view.names(p.Epoch) {
@@ -212,7 +216,7 @@ func (e *evidence) hasEnsemble() bool { return e.connected && e.unstoredFor < se
 func (e *evidence) hearsNobody() bool { return e.peers > 1 && e.silent == e.peers }
 
 // hearsMajority counts this broker, too.
-func (e *evidence) hearsMajority() bool { return e.peers > 0 && 2*e.silent <= e.peers }
+func (e *evidence) hearsMajority() bool { return e.peers > 0 && 2*e.missing <= e.peers }
 
 func (e *evidence) hearsFew() bool { return e.peers > 1 && 2*e.silent > e.peers }
 
