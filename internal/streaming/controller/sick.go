@@ -62,8 +62,12 @@ func (m *model) staysOut(p *partition, id cluster.BrokerID) bool {
 }
 
 // expelsTheHealthy reports whether a sick leader asks for an ISR that lacks a well member, and is too small without it.
+// One beyond a broken link can never catch up, and may leave as in Kafka.
 func (m *model) expelsTheHealthy(p *partition, next []cluster.BrokerID) bool {
-	expelled := func(id cluster.BrokerID) bool { return !slices.Contains(next, id) && m.online(p.tp)(id) && !m.sick(id) }
+	expelled := func(id cluster.BrokerID) bool {
+		couldLead := m.online(p.tp)(id) && !m.sick(id) && !m.health.Links.Cut(p.state.Leader, id)
+		return couldLead && !slices.Contains(next, id)
+	}
 	tooSmall := len(next) < max(2, cmp.Or(p.topic.minISR, m.minISR()))
 	return m.sick(p.state.Leader) && tooSmall && slices.ContainsFunc(p.state.ISR, expelled)
 }
