@@ -95,13 +95,12 @@ type Broker struct {
 	fetches    *replication.FetchSessions
 	handlers   *api.Handlers
 	traffic    api.Traffic
-	// servedWhileSick is one more than the partitions that it led at the last call of shedClients; 0: it was well.
-	servedWhileSick int
-	quotas          *api.Quotas
-	peers           *peers.Pool
-	report          *clusterReport
-	kafka4          upgrade.Notes
-	oldReaders      upgrade.OldReaders
+	shedding   shedding
+	quotas     *api.Quotas
+	peers      *peers.Pool
+	report     *clusterReport
+	kafka4     upgrade.Notes
+	oldReaders upgrade.OldReaders
 	// authenticator is nil if all listeners are PLAINTEXT.
 	authenticator *authentication.Authenticator
 

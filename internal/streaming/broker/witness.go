@@ -63,27 +63,17 @@ func (b witnessed) Apply(d *health.Decision) {
 	case len(d.FreeReaders) > 0 && b.addresses == nil: // the holder of a service address frees them
 		b.server.DisconnectReaders(b.topicsServedBy(d.FreeReaders))
 	}
-	b.shedClients(slices.Contains(d.Status.Sick, b.id))
+	if !slices.Contains(d.Status.Sick, b.id) {
+		b.shedding = shedding{}
+	} else if b.shedding.due(b.runner.Now(), len(b.replicas.Served())) {
+		b.server.Dismiss(b.replicas.Irreplaceable)
+	}
 	for _, epoch := range d.Useless {
 		b.controller.Replace(epoch, true)
 	}
 	for _, epoch := range d.Worse {
 		b.controller.Replace(epoch, false)
 	}
-}
-
-// shedClients closes the clients' connections whenever this broker is sick and has lost leaders. Their requests can be stuck on
-// its link, and most clients wait for the answers before they turn to the new leaders.
-func (b *Broker) shedClients(sick bool) {
-	if !sick {
-		b.servedWhileSick = 0
-		return
-	}
-	served := len(b.replicas.Served()) + 1
-	if served < b.servedWhileSick || (b.servedWhileSick == 0 && served == 1) { // it can learn of its sickness after the handover
-		b.server.Dismiss(b.replicas.Irreplaceable)
-	}
-	b.servedWhileSick = served
 }
 
 // topicsServedBy returns the topics whose consumers may still wait for one of some brokers. Those have lost their leaders by now.
