@@ -50,6 +50,7 @@ func TestTheReaderContinuesUntilSomethingHasToWait(t *testing.T) {
 			f := &fetcher{
 				Config: &Config{Runner: background.New(), Prompt: true, Timeout: time.Minute, CheckEvery: time.Second},
 				logger: slog.New(slog.DiscardHandler), wake: queue.NewSignal(), parts: map[cluster.TopicPartition]*fetchState{}, client: leader,
+				set: &Set{},
 			}
 			f.add(Order{Sink: sink}, Position{})
 			ctx, stop := context.WithCancel(t.Context())

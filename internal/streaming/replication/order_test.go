@@ -17,19 +17,35 @@ import (
 	"understudy/internal/streaming/record"
 )
 
+func sequencedPart(t *testing.T, producer int64, epoch int16, sequence int32) AppendPart {
+	options := record.DefaultOptions()
+	options.ProducerID, options.ProducerEpoch, options.BaseSequence = producer, epoch, sequence
+	builder := record.NewBuilder(options)
+	builder.Append(time.Now().UnixMilli(), nil, []byte("x"))
+	batch, err := builder.Build()
+	must.NoError(t, err)
+	return AppendPart{TP: t0, Records: batch, Sequenced: batch}
+}
+
+// After a broken connection to the former leader, librdkafka can send a later batch first.
+func TestANewLeaderReportsAGapOnlyWhenItIsRepeated(t *testing.T) {
+	c := newTestCluster(t, 2, nil)
+	c.elect(t0, 2, ids(1, 2))
+	c.elect(t0, 1, ids(1, 2))
+	for _, want := range []error{errNotLeader, kerr.OutOfOrderSequenceNumber} {
+		if err := c.brokers[1].manager.gapError(new(sequencedPart(t, 1, 0, 5)), kerr.OutOfOrderSequenceNumber); !errors.Is(err, want) {
+			t.Errorf("%v instead of %v", err, want)
+		}
+	}
+}
+
 // A new producer has two batches in flight. The first one is refused, and the reason is gone when the second arrives.
 func TestRefusedBatchIsNotOvertaken(t *testing.T) {
 	c := newTestCluster(t, 1, nil)
 	c.topic.MinInsyncReplicas = 2
 	m := c.brokers[1].manager
 	part := func(producer int64, epoch int16, sequence int32) AppendPart {
-		options := record.DefaultOptions()
-		options.ProducerID, options.ProducerEpoch, options.BaseSequence = producer, epoch, sequence
-		builder := record.NewBuilder(options)
-		builder.Append(time.Now().UnixMilli(), nil, []byte("x"))
-		batch, err := builder.Build()
-		must.NoError(t, err)
-		return AppendPart{TP: t0, Records: batch, Sequenced: batch}
+		return sequencedPart(t, producer, epoch, sequence)
 	}
 	send := func(part AppendPart, acks int16, want error) {
 		t.Helper()
