@@ -15,6 +15,7 @@ var guaranteeChecks = map[string][]string{
 	"a zone with fewer than half of the brokers fails": {"writes-pause", "TestAnyMinorityIsFoundInHalfASecond"},
 	"a disk hangs":                           {"writes-pause", "TestAWriteMayWaitWhileItsDeviceWorks", "TestAFrozenDiskKeepsTheClientsOfSingleReplicas"},
 	"single links between brokers break":     {"writes-pause", "TestTheBestLinkedBrokerIsTheController"},
+	"[one machine is sick](#a-sick-machine)": {"writes-pause", "sick-broker-stays", "slow-follower-expelled", "false-alarm", "committed-lost", "duplicate"},
 	"a disk is lost":                         {"committed-lost", "waits-for-disk"},
 	"the ensemble is down":                   {"writes-pause", "TestStandingWithoutTheEnsemble"},
 	"a rolling restart":                      {"committed-lost", "writes-pause", "TestPlannedHandoversDoubleNothing"},

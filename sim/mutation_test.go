@@ -43,6 +43,8 @@ func TestMutations(t *testing.T) {
 		mutant.List{Package: "streaming", World: "guarantees", Bugs: guaranteeBugs},
 		mutant.List{Package: "streaming", World: "streaming", Bugs: machineBugs},
 		mutant.List{Package: "streaming", World: "streaming", Bugs: ruleBugs},
+		mutant.List{Package: "streaming", World: "sickness", Bugs: sicknessBugs},
+		mutant.List{Package: "streaming", World: "false-alarms", Bugs: falseAlarmBugs},
 		mutant.List{Package: "streaming", World: "tiering", Bugs: tieringBugs},
 		mutant.List{Package: "streaming", World: "orphans", Bugs: orphanBugs},
 		mutant.List{Package: "streaming", World: "aging", Bugs: agingBugs},

@@ -11,28 +11,34 @@ import (
 
 // seeds is how many seeds of each world the tests run.
 var seeds = map[string]struct{ usual, long int }{
-	"streaming":    {usual: 16, long: 210},
-	"guarantees":   {usual: 16, long: 120},
-	"large":        {usual: 2, long: 20},
-	"sequences":    {usual: 200, long: 200}, // -enumerate has all
-	"tiering":      {usual: 4, long: 100},
-	"standby":      {usual: 4, long: 100},
-	"orphans":      {usual: 8, long: 60},
-	"aging":        {usual: 1, long: 16},
-	"coordination": {usual: 30, long: 500},
+	"streaming":      {usual: 16, long: 210},
+	"guarantees":     {usual: 16, long: 120},
+	"large":          {usual: 2, long: 20},
+	"sequences":      {usual: 200, long: 200}, // -enumerate has all
+	"sick-sequences": {usual: 30, long: 100},
+	"sickness":       {usual: 6, long: 66},
+	"false-alarms":   {usual: 2, long: 64}, // each is a minute
+	"tiering":        {usual: 4, long: 100},
+	"standby":        {usual: 4, long: 100},
+	"orphans":        {usual: 8, long: 60},
+	"aging":          {usual: 1, long: 16},
+	"coordination":   {usual: 30, long: 500},
 }
 
 // does is the work that a run must do, on average.
 var does = map[string]map[string]int{
-	"streaming":    {"records committed": 100, "acknowledged batches": 50, "logs moved": 2, "moments on a full disk": 5, "bytes removed by compaction": 100},
-	"guarantees":   {"records committed": 100, "mishaps": 1},
-	"large":        {"records committed": 1000, "mishaps": 4},
-	"sequences":    {"records committed": 100, "promised writes": 20},
-	"tiering":      {"records committed": 100, "local starts moved": 3, "remote reads": 2, "remote segments deleted": 1},
-	"standby":      {"records copied": 50, "acknowledged batches": 50},
-	"orphans":      {"orphans": 1},
-	"aging":        {"visits": 4, "days": 50},
-	"coordination": {"entries": 30, "answers": 50},
+	"streaming":      {"records committed": 100, "acknowledged batches": 50, "logs moved": 2, "moments on a full disk": 5, "bytes removed by compaction": 100},
+	"guarantees":     {"records committed": 100, "mishaps": 1},
+	"large":          {"records committed": 1000, "mishaps": 4},
+	"sequences":      {"records committed": 100, "promised writes": 20},
+	"sick-sequences": {"records committed": 100, "promised writes": 10},
+	"sickness":       {"records committed": 1000, "ms until a broker is named": 1000},
+	"false-alarms":   {"records committed": 1000, "seconds of hardship": 60},
+	"tiering":        {"records committed": 100, "local starts moved": 3, "remote reads": 2, "remote segments deleted": 1},
+	"standby":        {"records copied": 50, "acknowledged batches": 50},
+	"orphans":        {"orphans": 1},
+	"aging":          {"visits": 4, "days": 50},
+	"coordination":   {"entries": 30, "answers": 50},
 }
 
 func eachWorld(t *testing.T, test func(*testing.T, *engine.World)) {

@@ -20,7 +20,7 @@ type Trial struct {
 }
 
 // trialSeeds is how many seeds of a world may pass before one has to fail.
-var trialSeeds = map[string]uint64{"guarantees": 120, "streaming": seedsUsual, "sequences": 5000}
+var trialSeeds = map[string]uint64{"guarantees": 120, "streaming": seedsUsual, "sequences": 5000, "sickness": 66, "false-alarms": 24}
 
 // NewTrial fails unless the texts of all edits, and all checks, exist in the module at root. It compiles nothing.
 func NewTrial(t *testing.T, root string, bugs []Bug) *Trial {

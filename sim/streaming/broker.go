@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	legacy "math/rand"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -46,6 +47,9 @@ type broker struct {
 	clockOffset time.Duration
 	clockRate   float64
 	clockStep   time.Duration // of the wall clock alone
+	distance    time.Duration // of its zone from the others
+	illnesses   []*illness
+	syncTook    time.Duration // see logClock
 
 	incarnation int
 	up          bool
@@ -54,7 +58,9 @@ type broker struct {
 	stopping    bool // see stopAsServer
 	startedAt   time.Duration
 	paused      bool
+	stalled     bool // the pause is one of a starved processor
 	pausedAt    time.Duration
+	pauseNo     int
 	deferred    []func()
 	inStep      bool
 	dying       bool                // killed in the middle of a step
@@ -207,6 +213,9 @@ func (b *broker) script(incarnation int) func(vfs.Operation, string) error {
 			b.dieByPower = b.dieByPower && b.w.check.mayLosePower(b)
 			b.deathDisk = b.diskAfter(b.dieByPower)
 		}
+		if op == vfs.OpSync && strings.HasSuffix(path, ".log") && !b.w.config.ages {
+			b.noteSync()
+		}
 		return b.outcome(op, path)
 	}
 }
@@ -228,6 +237,12 @@ func (b *broker) kill(power bool) {
 	b.dieByPower = power
 	b.deathDisk = b.diskAfter(power)
 	b.finishDeath()
+}
+
+// loseDisk kills the process, and leaves an empty disk.
+func (b *broker) loseDisk() {
+	b.kill(false)
+	b.disk, b.savedOnDisk = vfs.NewMem(), nil
 }
 
 func (b *broker) finishDeath() {
@@ -306,7 +321,7 @@ func (b *broker) start() {
 	b.opening = true
 	logs, err := commitlog.Open(commitlog.Config{
 		Dirs: w.config.logDirs(), FS: vfs.WithFaults(b.disk, b.script(b.incarnation)), BrokerID: b.id,
-		RecoveryThreads: 1, FlushBytes: w.config.flushBytes, Stepped: true, Now: b.clock, Logger: b.logger(),
+		RecoveryThreads: 1, FlushBytes: w.config.flushBytes, Stepped: true, Now: b.logClock, Logger: b.logger(),
 		Periods: w.config.logPeriods(), Tiered: w.config.tiers, OnDirFailure: b.dirFailed, Bare: w.config.chunk > 0,
 		SyncAfter: w.config.syncAfter(), Compact: w.config.ages, Clocks: b.clocks,
 	})

@@ -94,6 +94,10 @@
 //   - An operator deletes all indexes of such a broker, or its transaction indexes, producer
 //     snapshots or epoch checkpoints.
 //
+// Sick machines (ailments.go, tcp.go). A machine's link, or only that to one other broker, loses a share of its packets, is
+// narrow, or drops large packets, in one direction or both. Its process runs for a twentieth of the time. Its writes wait for a
+// disk that is a hundred times slower.
+//
 // Clocks. The wall clock of a broker is off by up to minutes, and up to 5 % fast or slow.
 //
 // Sessions. A session expires if the ensemble has not heard from the broker for the timeout,
@@ -147,6 +151,9 @@
 //	                       times of docs/guarantees.md
 //	acks-1-lost            a replaced leader loses only moments of what it acknowledged alone, and keeps a copy
 //	acks-1-paced           a saturated link to the followers delays acks=1 only for a moment, and refuses nothing
+//	sick-broker-stays      15 s after a machine falls sick, its broker is named, and is neither a leader nor the controller
+//	slow-follower-expelled ... and stays in the ISRs if it is only slow
+//	false-alarm            no other broker is called sick, and none in a cluster that is slow for other reasons
 //	futile-failover        a short pause is not reported while no broker can log in to another
 //	state-node             a partition state has its leader in the ISR, the ISR within the assignment, and
 //	                       an epoch that is not older than the one before

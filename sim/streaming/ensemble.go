@@ -290,7 +290,7 @@ func (c *ensemble) deliver(s *zkSession, l *link) {
 	incarnation := s.broker.incarnation
 	s.sending = true
 	arrived := false
-	carrier.carry(ensembleNode, node(s.broker.id), func() {
+	carrier.carry(ensembleNode, node(s.broker.id), nil, func() {
 		if s.broker.incarnation != incarnation || upTo <= s.delivered {
 			return
 		}

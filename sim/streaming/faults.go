@@ -180,6 +180,14 @@ var faults = engine.Faults[*world]{
 	{Kind: "late-write", Every: time.Second, Longest: 2 * time.Second, Do: func(w *world, a engine.Action) {
 		w.ensemble.delayWrite(w.broker(a), a.For, a.Flag)
 	}},
+	// The machine of broker Who has the ailment Other for a while.
+	{Kind: "sick", Every: 3 * time.Second, Longest: 6 * time.Second, Do: func(w *world, a engine.Action) {
+		w.After(a.For, w.broker(a).sicken(ailments[a.Other%len(ailments)], nil))
+	}},
+	// The same only for its link to one other broker.
+	{Kind: "sick-link", Every: 6 * time.Second, Longest: 4 * time.Second, Do: func(w *world, a engine.Action) {
+		w.After(a.For, w.broker(a).sicken(ailments[a.Other%len(ailments)], w.brokers[a.Rand().IntN(len(w.brokers))]))
+	}},
 	// Questions about transactions fail for a while.
 	{Kind: "unverified", Every: time.Second, Longest: time.Second, Do: func(w *world, a engine.Action) { w.unverified = w.Now() + a.For }},
 }
@@ -200,14 +208,15 @@ func (w *world) broker(a engine.Action) *broker {
 
 func (b *broker) pause(d time.Duration) {
 	w := b.w
-	if !b.up || b.paused {
+	if !b.up || (b.paused && !b.stalled) {
 		return
 	}
 	w.Trace("pause", "broker %d for %v", b.id, d)
-	b.paused, b.pausedAt = true, w.Now()
-	incarnation, began := b.incarnation, w.Now()
+	b.paused, b.stalled, b.pausedAt = true, false, w.Now()
+	b.pauseNo++
+	incarnation, mine := b.incarnation, b.pauseNo
 	w.After(d, func() {
-		if b.incarnation == incarnation && b.pausedAt == began { // this pause may have ended early, and another begun
+		if b.incarnation == incarnation && b.pauseNo == mine { // this pause may have ended early, and another begun
 			b.resume()
 		}
 	})
@@ -304,6 +313,7 @@ func (w *world) heal() {
 	w.ensemble.heal()
 	for _, b := range w.brokers {
 		b.dieAt, b.onStart = 0, nil
+		b.illnesses = nil
 		b.diskFault.badSync, b.diskFault.fullUntil = false, 0
 	}
 	for _, m := range w.members {

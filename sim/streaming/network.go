@@ -62,6 +62,8 @@ type network struct {
 	restarted uint64
 	// dropped has the messages between brokers that TCP repeats after a cut, oldest first. Only a script keeps them.
 	dropped []func()
+	// ensembleHost is the broker that shares its machine's link with the ensemble; nil: none.
+	ensembleHost *broker
 }
 
 func newNetwork(w *world) *network { return &network{w: w, cut: map[[2]node]bool{}} }
@@ -75,6 +77,17 @@ type conn struct {
 	last           map[node]time.Duration // arrival of the last message, by receiver
 	born           int                    // incarnation of the serving broker
 	lost           func()                 // is called when the connection breaks although the nodes can reach each other; may be nil
+	up, down       stream                 // from the client, and to it
+	abandoned      bool                   // by the client
+}
+
+func (n *network) connect(client, server node) *conn {
+	n.conns++
+	c := &conn{n: n, id: n.conns, client: client, server: server, last: map[node]time.Duration{}}
+	if b := n.w.processOf(server); b != nil {
+		c.born = b.incarnation
+	}
+	return c
 }
 
 // link is a client's way to a server: its present connection.
@@ -105,28 +118,54 @@ func (n *network) delay() time.Duration {
 	return w.Between(100*time.Microsecond, 3*time.Millisecond)
 }
 
-func (c *conn) carry(from, to node, arrive func()) {
+// distance returns what the way between two zones adds to a delay.
+func (n *network) distance(from, to node) time.Duration {
+	of := func(who node) time.Duration {
+		if b := n.machineOf(who); b != nil {
+			return b.distance
+		}
+		return 0
+	}
+	return (of(from) - of(to)).Abs()
+}
+
+// origin is the state of a message's sender at that moment.
+type origin struct {
+	step               uint64
+	incarnation, boots int
+}
+
+// carry sends a message. Only the payload's size matters; nil is a small one.
+func (c *conn) carry(from, to node, payload any, arrive func()) {
+	sender, sent := c.n.w.processOf(from), origin{}
+	if sender != nil {
+		sent = origin{sender.stepNo, sender.incarnation, sender.boots}
+	}
+	c.transmit(from, to, payload, func() {
+		c.broken = c.broken || (sender != nil && sender.boots != sent.boots)
+		c.deliver(from, to, sent, arrive)
+	})
+}
+
+// deliver takes a message that has left its sender's machine.
+func (c *conn) deliver(from, to node, sent origin, arrive func()) {
 	n := c.n
 	if c.broken {
 		return
 	}
-	at := max(n.w.Now()+n.delay(), c.last[to]+time.Microsecond)
+	at := max(n.w.Now()+n.delay()+n.distance(from, to), c.last[to]+time.Microsecond)
 	c.last[to] = at
 	sender := n.w.processOf(from)
-	step, incarnation := uint64(0), 0
-	if sender != nil {
-		step, incarnation = sender.stepNo, sender.incarnation
-	}
 	lost := !n.w.Calm && n.w.OneIn(n.w.config.breakOneIn)
 	n.w.At(at, func() {
-		if sender != nil && sender.aborted[step] || to >= firstClient && c.id <= n.restarted {
+		if sender != nil && sender.aborted[sent.step] || to >= firstClient && c.id <= n.restarted {
 			c.broken = true
 			return
 		}
 		if n.w.config.scripted && c.lost != nil && n.cut[[2]node{from, to}] {
 			n.dropped = append(n.dropped, func() {
-				if sender.incarnation == incarnation {
-					c.carry(from, to, arrive)
+				if sender.incarnation == sent.incarnation {
+					c.deliver(from, to, sent, arrive)
 				}
 			})
 			return
@@ -188,15 +227,11 @@ func (l *link) call(timeout time.Duration, serve func(reply func(any)), done fun
 			}
 			return
 		}
-		n.conns++
-		l.conn = &conn{n: n, id: n.conns, client: l.from, server: l.to, last: map[node]time.Duration{}}
-		if server != nil {
-			l.conn.born = server.incarnation
-		}
+		l.conn = n.connect(l.from, l.to)
 	}
 	mine = l.conn
 	born := mine.born
-	mine.carry(l.from, l.to, func() {
+	mine.carry(l.from, l.to, nil, func() {
 		if l.to == ensembleNode {
 			// A session moves with its connection: requests on an earlier one are refused.
 			if mine.id < l.served {
@@ -216,7 +251,7 @@ func (l *link) call(timeout time.Duration, serve func(reply func(any)), done fun
 				if server != nil && server.dying {
 					return
 				}
-				mine.carry(l.to, l.from, func() { w.inProcess(caller, 0, func() { finish(answer, nil) }) })
+				mine.carry(l.to, l.from, answer, func() { w.inProcess(caller, 0, func() { finish(answer, nil) }) })
 			})
 		})
 	})

@@ -145,9 +145,11 @@ func (b *broker) dial(ctx context.Context, w *world, me node, endpoint cluster.E
 			case !w.config.rejects && n.blocks(me, node(to.id)):
 				b.dialling[endpoint.Host] = append(b.dialling[endpoint.Host], cancel)
 				w.After(pause, func() { attempt(2 * pause) })
+			case n.loses(me, node(to.id), smallBytes) || n.loses(node(to.id), me, smallBytes):
+				w.After(pause, func() { attempt(2 * pause) })
 			default:
 				answer, err := to.accept(b, me, cmp.Or(options.ClientID, clientIDOf(me)))
-				w.inProcess(b, n.delay(), func() { done(answer, err) })
+				w.inProcess(b, n.delay()+2*n.distance(me, node(to.id)), func() { done(answer, err) })
 			}
 		}
 		w.After(n.delay(), func() { attempt(time.Second) })
@@ -185,9 +187,9 @@ func (b *broker) accept(from *broker, client node, clientID string) (*connection
 	if !b.bound || n.blocks(client, server) {
 		return nil, errRefused
 	}
-	n.conns++
 	c := &connection{from: from, dialledIn: from.incarnation, to: b, clientID: clientID, closed: make(chan struct{})}
-	c.conn = &conn{n: n, id: n.conns, client: client, server: server, last: map[node]time.Duration{}, born: b.incarnation, lost: c.reset}
+	c.conn = n.connect(client, server)
+	c.lost = c.reset
 	b.accepted = append(slices.DeleteFunc(b.accepted, func(old *connection) bool { return old.err != nil }), c)
 	return c, nil
 }
@@ -199,7 +201,7 @@ func (c *connection) Start(request kmsg.Request, done func(kmsg.Response, error)
 	}
 	carried, mine := requestOnWire(request), &exchange{done}
 	c.pending = append(c.pending, mine)
-	c.carry(c.client, c.server, func() {
+	c.carry(c.client, c.server, request, func() {
 		if c.to.incarnation != c.born || !c.to.up {
 			c.reset()
 			return
@@ -210,7 +212,7 @@ func (c *connection) Start(request kmsg.Request, done func(kmsg.Response, error)
 					c.last[c.client] = max(c.last[c.client], c.n.w.Now()+crawlDelay)
 				}
 				if !c.to.dying {
-					c.carry(c.server, c.client, func() { c.n.w.inProcess(c.from, 0, func() { c.answered(mine, response, err) }) })
+					c.carry(c.server, c.client, response, func() { c.n.w.inProcess(c.from, 0, func() { c.answered(mine, response, err) }) })
 				}
 			})
 		})
@@ -252,8 +254,8 @@ func (c *connection) Versions(ctx context.Context) (map[int16]wire.VersionRange,
 	return nil, err
 }
 
-// Received stands still, because responses arrive whole. A fetcher that waits for its disk would not ask.
-func (c *connection) Received() int64 { return 1 + int64(len(c.from.blocked)) }
+// Received stands still, because responses arrive whole, except on the link of a sick machine. A fetcher that waits for its disk would not ask.
+func (c *connection) Received() int64 { return 1 + c.down.passed + int64(len(c.from.blocked)) }
 
 func (c *connection) Closed() <-chan struct{} { return c.closed }
 func (c *connection) Err() error              { return c.err }
@@ -281,6 +283,7 @@ func (c *connection) end(err error) {
 		return
 	}
 	c.err = err // requests that are on their way still arrive
+	c.abandoned = true
 	close(c.closed)
 	pending := c.pending
 	c.pending = nil

@@ -19,15 +19,31 @@ var Sequences = engine.World{
 	Live: func(r *engine.Run) { play(r, sequences()[r.Seed%uint64(SequenceCount())]) },
 }
 
+// SickSequences is Sequences for those with a sick machine.
+var SickSequences = engine.World{
+	Name: "sick-sequences",
+	Draw: func(uint64, float64) []engine.Action { return []engine.Action{} },
+	Live: func(r *engine.Run) { play(r, sickSequences()[r.Seed%uint64(SickSequenceCount())]) },
+}
+
 // SequenceCount returns how many seeds in a row play all sequences. Later seeds repeat them with other delays of messages.
 func SequenceCount() int { return len(sequences()) }
+
+// SickSequenceCount is the same for SickSequences.
+func SickSequenceCount() int { return len(sickSequences()) }
 
 // sequence is what happens to a cluster. Each topic has a partition on brokers 1, 2, 3, and one on 2, 1, 3.
 type sequence struct {
 	brokers   int
 	saturated bool // all followers lag, all the time
-	faults    []guarantees.Fault
+	faults    []fault
 	events    []event
+}
+
+// fault is one of a sequence.
+type fault struct {
+	guarantees.Fault
+	ailment *ailment // of the kinds Slow and Sick
 }
 
 // controller returns the first one.
@@ -49,9 +65,11 @@ type event struct {
 type gap uint8
 
 const (
-	moment gap = iota // before a silence is noticed, and before records are fsynced
-	while             // after those, and before a session ends
-	age               // after the ends of sessions, the waits for missing replicas, and with a cut link, the lag time
+	moment  gap = iota // before a silence is noticed, and before records are fsynced
+	while              // after those, and before a session ends
+	age                // after the ends of sessions, the waits for missing replicas, and with a cut link, the lag time
+	finding            // until a broker is called sick, so that its handover has just begun; at most a cure
+	cure               // the time after which a sick machine must no longer matter
 )
 
 func (s sequence) String() string {
@@ -65,25 +83,33 @@ func (s sequence) String() string {
 		if text.WriteString("; "); e.ends {
 			text.WriteString("end of ")
 		}
-		if fmt.Fprintf(&text, "%s %d", f.Kind, f.Broker); f.Other != 0 {
+		name := string(f.Kind)
+		if f.ailment != nil {
+			name = f.ailment.name + " at"
+		}
+		if fmt.Fprintf(&text, "%s %d", name, f.Broker); f.Other != 0 {
 			fmt.Fprintf(&text, "-%d", f.Other)
 		}
-		text.WriteString([...]string{", a moment", ", a while", ", an age"}[e.then])
+		text.WriteString([...]string{", a moment", ", a while", ", an age", ", until it is found", ", 15 s"}[e.then])
 	}
 	return text.String()
 }
 
-// sequences are shuffled, so that any range of seeds is a sample of all.
-var sequences = sync.OnceValue(func() []sequence {
-	all := slices.Concat(pairs(3), pairs(4), triples(3), triples(4))
-	all = slices.DeleteFunc(all, sequence.mirrored)
+var (
+	sequences     = sync.OnceValue(func() []sequence { return numbered(pairs(3), pairs(4), triples(3), triples(4)) })
+	sickSequences = sync.OnceValue(func() []sequence { return numbered(sickPairs(3), sickPairs(4)) })
+)
+
+// numbered shuffles the sequences, so that any range of seeds is a sample of all.
+func numbered(lists ...[]sequence) []sequence {
+	all := slices.DeleteFunc(slices.Concat(lists...), sequence.mirrored)
 	rand.New(rand.NewPCG(1, 1)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
-})
+}
 
 // mirrored reports whether the exchange of brokers 1 and 2 gives an equal sequence that is kept.
 func (s sequence) mirrored() bool {
-	at := slices.IndexFunc(s.faults, func(f guarantees.Fault) bool { return f.Broker <= 2 && f.Other != 2 })
+	at := slices.IndexFunc(s.faults, func(f fault) bool { return f.Broker <= 2 && f.Other != 2 })
 	return s.brokers == 4 && at >= 0 && s.faults[at].Broker == 2
 }
 
@@ -108,7 +134,7 @@ func pairs(brokers int) (all []sequence) {
 	for _, a := range singleFaults(brokers) {
 		for _, b := range singleFaults(brokers) {
 			add := func(saturated bool, events ...event) {
-				all = append(all, sequence{brokers, saturated, []guarantees.Fault{a, b}, events})
+				all = append(all, sequence{brokers, saturated, []fault{{Fault: a}, {Fault: b}}, events})
 			}
 			for _, lasts := range []gap{while, age} {
 				add(false, event{0, false, lasts}, event{0, true, moment}, event{1, false, lasts}, event{1, true, age})
@@ -123,6 +149,47 @@ func pairs(brokers int) (all []sequence) {
 				if a.Kind != guarantees.Lag && b.Kind != guarantees.Lag {
 					add(true, event{0, false, moment}, event{1, false, lasts}, event{0, true, while}, event{1, true, age})
 				}
+			}
+		}
+	}
+	return all
+}
+
+// sickFaults returns the ailments of machines, and among three brokers, those of one direction of a link.
+func sickFaults(brokers int) (all []fault) {
+	for b := 1; b <= brokers; b++ {
+		for _, a := range ailments {
+			if brokers == 3 || !a.variant {
+				all = append(all, fault{guarantees.Fault{Kind: a.kind(), Broker: b}, a})
+			}
+		}
+		for other := 1; other <= brokers && brokers == 3; other++ {
+			if link := (guarantees.Fault{Kind: guarantees.Sick, Broker: b, Other: other}); other != b {
+				all = append(all, fault{link, lossOutwards}, fault{link, narrowUplink})
+			}
+		}
+	}
+	return all
+}
+
+// sickPairs have an ailment, and any other fault. They last long, so they have few shapes.
+func sickPairs(brokers int) (all []sequence) {
+	sick := sickFaults(brokers)
+	for i, a := range sick {
+		add := func(b fault, events ...event) { all = append(all, sequence{brokers, false, []fault{a, b}, events}) }
+		for _, other := range singleFaults(brokers) {
+			b := fault{Fault: other}
+			add(b, event{0, false, finding}, event{1, false, while}, event{1, true, while}, event{0, true, age})
+			if a.Other != 0 { // no broker is found sick for it
+				continue
+			}
+			add(b, event{0, false, cure}, event{1, false, age}, event{0, true, age}, event{1, true, age})
+			add(b, event{1, false, moment}, event{0, false, finding}, event{1, true, while}, event{0, true, age})
+			add(b, event{0, false, finding}, event{0, true, while}, event{1, false, age}, event{1, true, age})
+		}
+		for _, b := range sick[i+1:] {
+			if brokers == 3 && !b.ailment.variant {
+				add(b, event{0, false, moment}, event{1, false, finding}, event{0, true, while}, event{1, true, age})
 			}
 		}
 	}
@@ -152,9 +219,9 @@ func triples(brokers int) (all []sequence) {
 	kinds := len(graveKinds)
 	for choice := range kinds * kinds * kinds {
 		for _, victims := range orders {
-			var faults []guarantees.Fault
+			var faults []fault
 			for i, kind := range []int{choice % kinds, choice / kinds % kinds, choice / kinds / kinds} {
-				faults = append(faults, guarantees.Fault{Kind: graveKinds[kind], Broker: victims[i] + 1})
+				faults = append(faults, fault{Fault: guarantees.Fault{Kind: graveKinds[kind], Broker: victims[i] + 1}})
 			}
 			for _, back := range orders {
 				for _, gaps := range [][2]gap{{moment, moment}, {while, moment}, {while, while}, {age, age}} {

@@ -169,6 +169,9 @@ func (l *load) patience() time.Duration {
 	if l.p.sequence.saturated || slices.ContainsFunc(l.p.history, func(f guarantees.Fault) bool { return f.Kind == guarantees.Lag }) {
 		return 5 * crawlDelay
 	}
+	if slices.ContainsFunc(l.p.history, isSickness) {
+		return 3 * guarantees.SickWait // the world sickness checks that 99 % need only one
+	}
 	return 100 * time.Millisecond
 }
 

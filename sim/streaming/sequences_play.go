@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/guarantees"
-	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/registry"
 	"understudy/sim/engine"
 )
@@ -48,12 +48,13 @@ type player struct {
 	sequence sequence
 	history  []guarantees.Fault // the faults that have begun
 	repaired []bool             // of those; the broker may not run yet
+	cures    map[int]func()     // of the ailments among those
 	loads    []*load
 }
 
 func play(r *engine.Run, s sequence) {
-	destroys := func(f guarantees.Fault) bool { return f.Kind == guarantees.PowerLoss || f.Kind == guarantees.DiskLoss }
-	p := &player{sequence: s, world: newCluster(r, "sim", config{
+	destroys := func(f fault) bool { return f.Kind == guarantees.PowerLoss || f.Kind == guarantees.DiskLoss }
+	p := &player{sequence: s, cures: map[int]func(){}, world: newCluster(r, "sim", config{
 		scripted: true, losesRecords: slices.ContainsFunc(s.faults, destroys),
 		brokers: s.brokers, factor: 3, minISR: 2, dirs: 1, presence: true, segmentBytes: 1 << 20, flushBytes: 1 << 20,
 		silenceTimeout: 300 * time.Millisecond, sessionTimeout: scriptedSession, lagTime: scriptedLagTime,
@@ -61,10 +62,12 @@ func play(r *engine.Run, s sequence) {
 	p.Calm = true
 	p.Trace("sequence", "%v", s)
 	p.setUp()
+	struck := map[int]int{} // the places in the history
 	for i, e := range s.events {
 		if e.ends {
-			p.repair(e.fault)
+			p.repair(struck[e.fault])
 		} else {
+			struck[e.fault] = len(p.history)
 			p.strike(s.faults[e.fault])
 		}
 		if i < len(s.events)-1 {
@@ -133,7 +136,7 @@ func (p *player) pace() time.Duration {
 	for _, f := range p.history {
 		quiet = min(quiet, (p.Now() - f.From).Abs(), (p.Now() - f.To).Abs())
 	}
-	if len(p.network.saturated) > 0 {
+	if len(p.network.saturated) > 0 || p.lasts(isSickness) {
 		slowest = crawlDelay / 2 // a follower that lags never has all
 	}
 	return min(max(quiet/2, aMoment), slowest)
@@ -146,6 +149,13 @@ func (p *player) wait(after, next event) {
 		p.run(aMoment, !next.ends)
 	case while:
 		p.run(aWhile, !next.ends)
+	case finding:
+		for end := p.Now() + guarantees.SickMachine; p.Now() < end && !slices.ContainsFunc(p.brokers, p.isNamedAndSick); {
+			p.run(100*time.Millisecond, false)
+		}
+		p.run(p.Between(0, health.Recheck+4*aMoment), !next.ends)
+	case cure:
+		p.run(guarantees.SickMachine+2*aWhile, !next.ends)
 	default:
 		end := p.Now() + scriptedSession
 		if p.lasts(func(f guarantees.Fault) bool { return f.Kind == guarantees.Cut }) {
@@ -160,6 +170,10 @@ func (p *player) wait(after, next event) {
 		p.run(aWhile, !next.ends)
 	}
 }
+
+func isSickness(f guarantees.Fault) bool { return f.Kind.Sickens() }
+
+func (p *player) isNamedAndSick(b *broker) bool { return len(b.illnesses) > 0 && p.isNamed(b) }
 
 // flows reports whether all partitions take writes.
 func (p *player) flows() bool {
@@ -176,7 +190,8 @@ func (p *player) lasts(match func(guarantees.Fault) bool) bool {
 	return false
 }
 
-func (p *player) strike(f guarantees.Fault) {
+func (p *player) strike(struck fault) {
+	f := struck.Fault
 	p.Trace("FAULT", "%s %d %d", f.Kind, f.Broker, f.Other)
 	f.Span = guarantees.Span{From: p.Now(), To: guarantees.Forever}
 	p.history, p.repaired = append(p.history, f), append(p.repaired, false)
@@ -187,14 +202,15 @@ func (p *player) strike(f guarantees.Fault) {
 	case guarantees.Kill:
 		b.kill(false)
 	case guarantees.DiskLoss:
-		b.kill(false)
-		b.disk, b.savedOnDisk = vfs.NewMem(), nil
+		b.loseDisk()
 	case guarantees.PowerLoss:
 		synced := b.disk.Crash(nil)
 		b.kill(true)
 		b.disk = synced
 	case guarantees.Freeze:
 		b.pause(time.Hour)
+	case guarantees.Slow, guarantees.Sick:
+		p.cures[len(p.history)-1] = b.sicken(struck.ailment, p.processOf(node(f.Other)))
 	}
 	p.wire()
 }
@@ -211,6 +227,9 @@ func (p *player) repair(fault int) {
 	p.wire()
 	if f.Kind == guarantees.Freeze {
 		b.resume()
+	}
+	if f.Kind.Sickens() {
+		p.cures[fault]()
 	}
 	keepsDown := func(e guarantees.Fault) bool {
 		return e.Broker == f.Broker && (e.Kind.Ends() || e.Kind == guarantees.Isolation)

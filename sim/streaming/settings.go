@@ -113,7 +113,7 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 		Logger:  b.logger(),
 	}
 	if w.config.scripted {
-		useDefaults(&config)
+		useDefaults(&config, w.config.lagTime)
 		config.Reconnect = b.reconnect
 	}
 	if w.config.ages {
@@ -212,11 +212,12 @@ func (w *world) flusherInterval() time.Duration {
 }
 
 // useDefaults gives a broker of Sequences the settings of a server.
-func useDefaults(config *streaming.SteppedConfig) {
+func useDefaults(config *streaming.SteppedConfig, lagTime time.Duration) {
 	usual := keys.DefaultBroker()
 	config.ControllerSocketTimeout, config.RequestTimeout = usual.ControllerSocketTimeout, usual.RequestTimeout
 	config.LeaderImbalanceCheckInterval, config.OffsetsRetentionCheckInterval = usual.LeaderImbalanceCheckInterval, usual.OffsetsRetentionCheckInterval
 	config.FetchMaxBytes, config.MaxFetchSessions, config.ElectionReplicaWait = usual.FetchMaxBytes, usual.MaxFetchSessions, scriptedReplicaWait
 	config.Replication.Settings, config.Replication.PauseLimit = replication.Settings(usual.Replication), background.PauseLimit
-	config.Replication.ReplicaLagTimeMax, config.StopDrainMax = scriptedLagTime, scriptedDrain
+	config.Replication.ReplicaLagTimeMax, config.StopDrainMax = lagTime, scriptedDrain
+	config.MessageMaxBytes = usual.MessageMaxBytes
 }

@@ -215,6 +215,7 @@ func (w *world) live() {
 	w.Advance(w.config.duration+20*time.Second, w.settled)
 	if w.settled() {
 		w.changes.final()
+		w.Advance(w.config.duration+20*time.Second, w.settled) // a consumer may have joined only now
 	}
 	if w.config.tier.Enabled {
 		w.finishTiering()

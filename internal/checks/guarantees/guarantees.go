@@ -15,6 +15,8 @@ const (
 	Failover         = time.Second
 	HungDisk         = 2 * time.Second
 	BrokenLinks      = 10 * time.Second
+	SickMachine      = 15 * time.Second
+	SickWait         = time.Second     // for an acknowledgement, after that
 	EnsembleElection = time.Second     // on top, if the ensemble's leader fails, too
 	LateBroker       = 3 * time.Second // on top, for a broker that may have answered late before
 	LastMoments      = 50 * time.Millisecond
@@ -57,6 +59,8 @@ const (
 	Isolation Kind = "isolate" // from other brokers and the ensemble
 	Cut       Kind = "cut"     // of the link to Fault.Other
 	Lag       Kind = "lag"     // records reach it late
+	Slow      Kind = "slow"    // its machine is sick, but keeps no other broker waiting for a second
+	Sick      Kind = "sick"    // its machine is sick, or only its link to Fault.Other; it can seem silent
 )
 
 // The faults of the ensemble. They have no broker.
@@ -67,6 +71,12 @@ const (
 
 // Ends reports whether a fault ends a broker's process.
 func (k Kind) Ends() bool { return k == Stop || k == Kill || k.takesRecords() }
+
+// Sickens reports whether a fault is that of a sick machine.
+func (k Kind) Sickens() bool { return k == Slow || k == Sick }
+
+// staysInSync reports whether a follower with this fault stays in the ISR.
+func (k Kind) staysInSync() bool { return k == Lag || k == Slow }
 
 func (k Kind) takesRecords() bool { return k == PowerLoss || k == DiskLoss }
 func (k Kind) silences() bool     { return k == PowerLoss || k == Freeze || k == Hang || k == Isolation }
@@ -102,6 +112,7 @@ type Promises struct {
 func Promise(p Partition, faults []Fault) Promises {
 	h := history{Partition: p, faults: slices.SortedStableFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.From, b.From) })}
 	h.findPauses()
+	h.findSickPauses()
 	return Promises{Pauses: h.pauses, AcksAll: h.lostCopies(p.MinInsync), Acks1: slices.Concat(h.lostCopies(1), h.uncopiedLosses())}
 }
 

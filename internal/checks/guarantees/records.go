@@ -94,7 +94,7 @@ func (h *history) destroys(f Fault, at time.Duration) bool {
 
 // inSync reports whether a replica is certainly in the ISR at a moment. One that only lags stays there.
 func (h *history) inSync(replica int, at time.Duration) bool {
-	return !h.any(func(f Fault) bool { return f.concerns(replica) && f.Kind != Lag && h.unrecovered(f, at) })
+	return !h.any(func(f Fault) bool { return f.concerns(replica) && !f.Kind.staysInSync() && h.unrecovered(f, at) })
 }
 
 // mayStore reports whether a replica's process may run at a moment.
@@ -110,6 +110,9 @@ func (h *history) unrecovered(f Fault, at time.Duration) bool {
 // recoveredAt returns when the broker of a fault has caught up. That needs a leader.
 func (h *history) recoveredAt(f Fault) time.Duration {
 	at := f.To
+	if f.Kind == Sick { // it stays out for a while
+		return Forever
+	}
 	for _, p := range h.pauses {
 		if p.Has(at) {
 			at = p.To
@@ -141,7 +144,7 @@ func (h *history) replacedAt(f Fault) time.Duration {
 	stopped := those(h.faults, func(e Fault) bool { return e.Kind == Stop && e.Has(f.From-Failover) && e.Has(soon) })
 	outvoted := 2*len(h.working(soon)) > h.Brokers-len(stopped)
 	switch {
-	case !f.Kind.disables(), h.during(Cut, soon), h.during(EnsembleDown, soon), len(h.working(soon)) == 0:
+	case !f.Kind.disables(), h.during(Cut, soon), h.during(Sick, soon), h.during(Slow, soon), h.during(EnsembleDown, soon), len(h.working(soon)) == 0:
 		return Forever
 	case outvoted:
 		limit, _ := h.replacement(f.From)
@@ -155,8 +158,8 @@ func (h *history) behindSince(replica int, at time.Duration) time.Duration {
 	since := at
 	for _, f := range slices.Backward(h.faults) {
 		switch {
-		case !f.concerns(replica) || since <= f.From || f.To+h.CatchUp <= since:
-		case f.Kind == Lag:
+		case (!f.concerns(replica) && f.Kind != Sick) || since <= f.From || f.To+h.CatchUp <= since:
+		case f.Kind.staysInSync():
 			since = max(f.From, since-h.LagMax)
 		default:
 			since = f.From
@@ -172,8 +175,11 @@ func (h *history) uncopiedLosses() (losses Losses) {
 			if span, because := h.uncopied(f, leader); because != "" {
 				losses = append(losses, Loss{Span: span, Leader: leader, Because: because})
 			}
-			if f.Kind == Cut { // the leader can be replaced for it at any time
+			switch f.Kind { // the leader can be replaced for these at any time
+			case Cut:
 				losses = append(losses, Loss{Span{f.From, f.To + Failover}, leader, LastMoments, lastMoments})
+			case Sick: // on its link, one follower can fall behind the other until the controller learns of that
+				losses = append(losses, Loss{Span{f.From - AheadAfter, f.To + Failover}, leader, Failover, lastMoments})
 			}
 		}
 	}
@@ -198,7 +204,7 @@ func (h *history) uncopied(f Fault, leader int) (Span, Sentence) {
 	switch {
 	case f.Kind == Stop && h.any(func(e Fault) bool { return e.preventsHandover(f) }): // a failover, when it exits
 		return Span{lacked.From, f.To}, onlyIfCaughtUp
-	case f.Kind == Stop, f.Kind == Lag:
+	case f.Kind == Stop, f.Kind == Lag, f.Kind.Sickens():
 		return Span{}, ""
 	case f.Kind.Ends():
 		return lacked, onlyIfCopied
@@ -214,5 +220,5 @@ func (h *history) uncopied(f Fault, leader int) (Span, Sentence) {
 
 // preventsHandover reports whether a fault keeps a broker that stops from reaching the others.
 func (f Fault) preventsHandover(stop Fault) bool {
-	return (f.Kind == Cut || f.Kind.silences()) && f.concerns(stop.Broker) && f.Overlaps(stop.Span)
+	return (f.Kind == Cut || f.Kind == Sick || f.Kind.silences()) && f.concerns(stop.Broker) && f.Overlaps(stop.Span)
 }

@@ -72,7 +72,7 @@ func TestEveryAllowanceCitesASentence(t *testing.T) {
 }
 
 func randomFaults(random *rand.Rand, brokers int) (faults []Fault) {
-	kinds := []Kind{Stop, Kill, PowerLoss, DiskLoss, Freeze, Hang, Isolation, Cut, Lag, EnsembleDown, EnsembleLeader}
+	kinds := []Kind{Stop, Kill, PowerLoss, DiskLoss, Freeze, Hang, Isolation, Cut, Lag, Slow, Sick, EnsembleDown, EnsembleLeader}
 	times := []float64{0.02, 2, 40, 200}
 	for range 1 + random.IntN(4) {
 		from := times[random.IntN(len(times)-1)]
@@ -80,6 +80,8 @@ func randomFaults(random *rand.Rand, brokers int) (faults []Fault) {
 		switch f.Kind {
 		case Cut:
 			f.Other = 1 + f.Broker%brokers
+		case Sick:
+			f.Other = random.IntN(2) * (1 + f.Broker%brokers)
 		case EnsembleDown, EnsembleLeader:
 			f.Broker = 0
 		}

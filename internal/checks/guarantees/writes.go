@@ -57,10 +57,31 @@ func (h *history) findPauses() {
 	s.endOutage(Forever)
 }
 
+// findSickPauses adds the row of a sick machine. That is no part of a working majority, so next to another fault, that one's
+// time begins only when the sickness ends.
+func (h *history) findSickPauses() {
+	for _, sick := range those(h.faults, func(f Fault) bool { return f.Kind.Sickens() }) {
+		pause := Pause{Span{sick.From, min(sick.From+SickMachine, sick.To+h.CatchUp)}, Replacement, machineIsSick}
+		switch repaired := min(sick.To+h.CatchUp, Forever); {
+		case sick.Other != 0:
+			pause.To, pause.Because = repaired, linkIsSlow
+		case h.Acks1 && sick.Kind == Sick && h.isReplica(sick.Broker):
+			pause.To, pause.Because = repaired, sickLeaderIsAhead
+		}
+		h.pauses = append(h.pauses, pause)
+		for _, f := range those(h.faults, func(f Fault) bool { return f != sick && sick.Overlaps(Span{f.From, f.To + h.CatchUp}) }) {
+			limit, _ := h.timeFor(f)
+			ended := min(sick.To, f.To+SickMachine)
+			h.pauses = append(h.pauses, Pause{Span{max(f.From, sick.From), min(ended+h.CatchUp+limit, Forever)}, Outage, needsMajority})
+		}
+	}
+	slices.SortStableFunc(h.pauses, func(a, b Pause) int { return cmp.Compare(a.From, b.From) })
+}
+
 // settle lets the time between two events pass.
 func (s *sweep) settle(from, to time.Duration) {
 	sound := those(s.Replicas, func(b int) bool {
-		return !s.any(func(f Fault) bool { return f.concerns(b) && f.Kind != Lag && f.Has(from) })
+		return !s.any(func(f Fault) bool { return f.concerns(b) && !f.Kind.staysInSync() && f.Has(from) })
 	})
 	if len(s.inSync) > 0 {
 		s.last = s.inSync
@@ -124,7 +145,7 @@ func (h *history) catchUpLeft(at time.Duration) (left time.Duration) {
 
 // replacement returns the time that the tables have for the faults that begin at a moment.
 func (h *history) replacement(at time.Duration) (longest time.Duration, because Sentence) {
-	for _, f := range those(h.faults, func(f Fault) bool { return f.From == at && f.Broker != 0 && f.Kind != Lag }) {
+	for _, f := range those(h.faults, func(f Fault) bool { return f.From == at && f.Broker != 0 && f.Kind != Lag && !f.Kind.Sickens() }) {
 		if limit, sentence := h.timeFor(f); limit > longest {
 			longest, because = limit, sentence
 		}
@@ -163,7 +184,7 @@ func (h *history) timeFor(f Fault) (limit time.Duration, because Sentence) {
 func (h *history) answeredLate(f Fault) bool {
 	return h.any(func(e Fault) bool {
 		delays := e.Kind == Isolation || (e.concerns(f.Broker) && (e.Kind == Freeze || e.Kind == Hang || e.Kind == Cut))
-		return delays && e.To <= f.From
+		return (delays || e.Kind.Sickens()) && e.To <= f.From
 	})
 }
 

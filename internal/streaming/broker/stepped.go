@@ -16,6 +16,7 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/statemachine/host"
@@ -101,6 +102,10 @@ func (s *Stepped) HandOver(ctx context.Context) { s.broker.handOver(ctx) }
 
 // Epoch is Broker.Epoch.
 func (s *Stepped) Epoch() cluster.BrokerEpoch { return s.broker.Epoch() }
+
+// Sick and Verdict return what the broker's witness has last read.
+func (s *Stepped) Sick() journal.Sickness   { return s.broker.witness.Sick() }
+func (s *Stepped) Verdict() journal.Verdict { return s.broker.witness.Verdict() }
 
 // Clocks is for commitlog.Config.
 func (s *Stepped) Clocks(now time.Time) (earliest, latest time.Time) { return s.broker.clock.Span(now) }

@@ -104,6 +104,17 @@ var switches = map[string][]mutant.Edit{
 	"drain lease":     {never(inStreaming+"partition/ahead.go", "now < r.lead.drainsUntil")},
 	"takeover pause":  {always(inController+"incumbent.go", "!c.runner.Now().Before(c.takeoverAt)")},
 
+	"comparison":   {never(inHealth+"sickness.go", "m.standsOut(p, compared)")},
+	"probe":        {never(inHealth+"sickness.go", "!p.probing && m.probeIsDue(p, i, tick)")},
+	"contrast":     {always(inHealth+"sickness.go", "contrast*other.slowSeconds(similar) <= marks")},
+	"busiest":      {never(inHealth+"sickness.go", "traffic >= busyRate")},
+	"relief":       {never(inController+"sick.go", `write && r.sick(p.state.Leader)`)},
+	"kept member":  {never(inController+"alter.go", "c.expelsTheHealthy(r.p, r.next.ISR)")},
+	"sparing":      {never(inController+"sick.go", "!onlySlow")},
+	"growing hold": {skip(inHealth+"sickness.go", "p.relapses++")},
+	"clogging":     {skip(inHealth+"sickness.go", "p.clogged = p.clogged || (timedOut && p.probeWaited > 0)")},
+	"shedding":     {never(inStreaming+"broker/shedding.go", "served < s.served || learnsLate")},
+
 	"right to lead": {always(inReplication+"right.go", "!r.unconfirmed() && !r.lost(h)")},
 	"standing":      {{File: inHealth + "standing.go", Old: "m.out.Status = status", New: "m.out.Status.Lease = status.Lease", Kind: mutant.Statement}},
 	"doubt":         {{File: inReplication + "standing.go", Old: "doubt{lasts, m.standing.doubts.Load()}", New: "doubt{}", Kind: mutant.Value}},
