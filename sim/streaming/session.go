@@ -35,8 +35,12 @@ type noAnswer struct{}
 // askEnsemble has a loop wait until something has run at the ensemble. After an error it may have run, or
 // may run later.
 func (b *broker) askEnsemble(ctx context.Context, do func() any) (any, error) {
+	timeout := 300 * time.Millisecond
+	if b.w.network.ensembleHost != nil { // a real client would find another member, and wait for that one's leader
+		timeout = b.w.config.sessionTimeout * 2 / 3
+	}
 	answer, err := b.await(ctx, func(done func(any, error)) {
-		b.zk.call(300*time.Millisecond, func(reply func(any)) {
+		b.zk.call(timeout, func(reply func(any)) {
 			if answer := do(); answer != (noAnswer{}) {
 				reply(answer)
 			}

@@ -72,7 +72,7 @@ func (f *fleet) at(id cluster.BrokerID) *node { return f.nodes[id-1] }
 
 func (f *fleet) start(id cluster.BrokerID) {
 	epoch := cluster.BrokerEpoch(f.now.UnixMilli()) + cluster.BrokerEpoch(id)
-	f.nodes[id-1] = &node{Monitor: NewMonitor(id, "", floor), registration: cluster.Broker{ID: id, Epoch: epoch, Ours: true, Endpoints: []cluster.Endpoint{{}}}}
+	f.nodes[id-1] = &node{Monitor: NewMonitor(id, "", floor), rate: 1000, registration: cluster.Broker{ID: id, Epoch: epoch, Ours: true, Endpoints: []cluster.Endpoint{{}}}}
 }
 
 func (f *fleet) stop(id cluster.BrokerID) { f.at(id).frozen, f.at(id).unregistered = true, true }

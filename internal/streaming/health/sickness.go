@@ -15,7 +15,7 @@ import (
 // with many marks if most others have few. If all are slow, or this witness's own machine is, it reports none.
 //
 // Pings are small, and pass where records do not. So each near peer also gets a probe every second: a request and an answer
-// of several packets, on a connection of their own.
+// of several packets, on a connection of their own. Between idle brokers without a symptom, probes are a minute apart.
 
 const (
 	second       = 10         // ticks
@@ -50,6 +50,7 @@ type Traffic struct{ In, Out int64 }
 type pulse struct {
 	Vitals
 	traffic   Traffic       // a second ago
+	idleFor   int           // ticks since it has last moved records
 	diskDelay time.Duration // in the present second
 	lasts     time.Duration // for how long Vitals.DiskDelay still counts
 }
@@ -110,6 +111,10 @@ func (p *Peer) probeIsLate() bool { return p.clogged || (p.probing && p.isLate(p
 func (m *Monitor) takePulse(tick *Tick) {
 	own := &m.pulse
 	own.diskDelay = max(own.diskDelay, tick.Disk.LongestSync, time.Duration(max(tick.Disk.WriteFor-1, 0))*m.interval)
+	own.idleFor++
+	if tick.Traffic != own.traffic {
+		own.idleFor = 0
+	}
 	if m.ticks%second != 0 {
 		return
 	}
@@ -131,9 +136,9 @@ func (m *Monitor) examine(now time.Time, tick *Tick) {
 		if p.probing && p.probeWaited >= 0 && !tick.Late {
 			p.probeWaited += m.interval
 		}
-		// An outage is no sickness: for a silent peer, the time stands still.
-		answers := p.heard && !p.silent
-		if !m.view.mayProbe || !p.Ours || !answers {
+		// An outage is no sickness: for a silent peer, the time stands still, unless a witness has found it slow.
+		outage := p.silent && len(m.view.about[p.Epoch].suspicions) == 0
+		if !m.view.mayProbe || !p.Ours || !p.heard || outage {
 			continue
 		}
 		if p.near {
@@ -161,7 +166,7 @@ func (m *Monitor) examine(now time.Time, tick *Tick) {
 // standsOut compares a peer's marks with the seconds in which the others were at all slow. Among peers that are all about
 // a tick late, chance decides which ones get marks.
 func (m *Monitor) standsOut(p *Peer, compared []*Peer) bool {
-	marks := p.slowSeconds(math.MaxInt64)
+	marks := p.marks()
 	if marks < marksMin {
 		return false
 	}
@@ -173,6 +178,8 @@ func (m *Monitor) standsOut(p *Peer, compared []*Peer) bool {
 	similar := max(delays[examined-marksMin], m.interval) / contrast
 	return mostOthers(p, compared, func(other *Peer) bool { return contrast*other.slowSeconds(similar) <= marks })
 }
+
+func (p *Peer) marks() int { return p.slowSeconds(math.MaxInt64) }
 
 // slowSeconds counts those with a mark, or with at least this delay.
 func (p *Peer) slowSeconds(delay time.Duration) (count int) {
@@ -190,7 +197,11 @@ func (m *Monitor) probeIsDue(p *Peer, place int, tick *Tick) bool {
 	if m.sparesLink(p) {
 		return (m.ticks+place)%sparingPause == 0
 	}
-	itsTurn := (m.ticks+place)%second == 0 && (p.near || p.clogged)
+	pause := second
+	if idle := m.pulse.idleFor > minute && p.vitals == (Vitals{}); idle && p.marks() == 0 && p.present.symptom == "" {
+		pause = minute
+	}
+	itsTurn := (m.ticks+place)%pause == 0 && (p.near || p.clogged)
 	return itsTurn || tick.Awaited(p.ID)
 }
 

@@ -194,6 +194,39 @@ func TestARestartEndsASickness(t *testing.T) {
 	f.expectSick(1)
 }
 
+func TestIdleBrokersProbeOnceInAMinute(t *testing.T) {
+	f := newFleet(t, 3)
+	for _, n := range f.nodes {
+		n.rate = 0
+	}
+	f.run(2 * minute)
+	f.probes = 0
+	if f.run(minute); f.probes != 3*2 {
+		t.Errorf("%d probes", f.probes)
+	}
+	f.at(2).rate, f.at(2).delay = 2*busyRate, 2*interval // its witnesses do not know yet of its work
+	for range minute {
+		f.expectSick(1)
+	}
+	f.at(2).rate = 0
+	f.expectSick(diagnosed, 2)
+}
+
+func TestAWitnessThatHearsNothingJoinsTheOthers(t *testing.T) {
+	f := newFleet(t, 4)
+	slowAnswers(f.at(2))
+	f.cut = pairs("32")
+	f.expectSick(2*diagnosed, 2)
+}
+
+func TestOneSlowPeerIsNoLongerRoundTrip(t *testing.T) {
+	f := newFleet(t, 3)
+	slowAnswers(f.at(2))
+	if f.run(minute); f.at(1).status.RoundTrip >= time.Millisecond || f.at(2).status.RoundTrip < interval {
+		t.Errorf("%v for a well broker, and %v for the slow one", f.at(1).status.RoundTrip, f.at(2).status.RoundTrip)
+	}
+}
+
 func TestProbesAreFewAndSpareASickLink(t *testing.T) {
 	f := newFleet(t, 9)
 	f.probes = 0

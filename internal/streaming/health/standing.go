@@ -143,12 +143,12 @@ func (m *Monitor) status() Status {
 			status.ListedAt = e.listedAt
 		}
 	}
+	status.RoundTrip = m.roundTrip()
 	for _, sick := range m.view.Sick {
 		status.Sick = append(status.Sick, sick.Broker)
 	}
 	for _, p := range m.peers {
 		status.Lease = m.timeout
-		status.RoundTrip = max(status.RoundTrip, p.usual)
 		if p.clogged {
 			status.Clogged = append(status.Clogged, p.ID)
 		}
@@ -160,6 +160,20 @@ func (m *Monitor) status() Status {
 		}
 	}
 	return status
+}
+
+// roundTrip takes only the distance of the slowest of several peers. That one may be sick, and a leader that is cut off
+// acknowledges acks=1 for some round trips.
+func (m *Monitor) roundTrip() time.Duration {
+	var farthest, slowest, next time.Duration
+	for _, p := range m.peers {
+		farthest = max(farthest, p.nearest)
+		slowest, next = max(slowest, p.usual), max(next, min(slowest, p.usual))
+	}
+	if len(m.peers) == 1 {
+		return slowest
+	}
+	return max(farthest, next)
 }
 
 // asksForReport decides Answer.Isolated: other brokers reach this one, but it reaches none of them.
