@@ -4,9 +4,12 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"understudy"
 	"understudy/internal/checks/harness"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 )
 
 // TestExplainFinds names a cluster in each way that other commands know, too.
@@ -34,5 +37,17 @@ func TestExplainFinds(t *testing.T) {
 	}
 	if text, err := run("explain --last -o json"); err != nil || text != "null\n" {
 		t.Errorf("%q, %v", text, err)
+	}
+}
+
+func TestExplainHasSickBrokersInJSON(t *testing.T) {
+	since := time.Date(2020, 1, 1, 6, 0, 0, 0, time.UTC)
+	overview := &journal.Overview{Sick: journal.Sickness{
+		{Broker: 3, Since: since, Symptom: journal.SlowDisk, Witnesses: []cluster.BrokerID{1, 2}, Until: since.Add(time.Minute)},
+	}}
+	text, err := json.Marshal(elections(overview, nil, since))
+	if want := `{"partitions":[],"elections":[],"sickBrokers":[{"broker":3,"since":"2020-01-01T06:00:00Z","symptom":"slow-disk",` +
+		`"witnesses":[1,2],"returns":"2020-01-01T06:01:00Z"}]}`; err != nil || string(text) != want {
+		t.Errorf("%s, %v", text, err)
 	}
 }

@@ -39,14 +39,31 @@ func displaced(overview *journal.Overview) (shown []shownHolding) {
 	return shown
 }
 
+// shownSick is a broker that is sick now.
+type shownSick struct {
+	Broker    cluster.BrokerID   `json:"broker"`
+	Since     time.Time          `json:"since"`
+	Symptom   journal.Symptom    `json:"symptom"`
+	Witnesses []cluster.BrokerID `json:"witnesses"`
+	Returns   time.Time          `json:"returns,omitzero"` // absent while the symptom lasts
+}
+
+func sickBrokers(overview *journal.Overview) (shown []shownSick) {
+	for _, b := range overview.Sick {
+		shown = append(shown, shownSick{b.Broker, b.Since, b.Symptom, b.Witnesses, b.Until})
+	}
+	return shown
+}
+
 type shownHistory struct {
 	Partitions []shownState    `json:"partitions"`
 	Elections  []shownElection `json:"elections"` // oldest first
 	Displaced  []shownHolding  `json:"displacedAddresses,omitempty"`
+	Sick       []shownSick     `json:"sickBrokers,omitempty"`
 }
 
 func elections(overview *journal.Overview, states []journal.State, since time.Time) shownHistory {
-	shown := shownHistory{[]shownState{}, []shownElection{}, displaced(overview)}
+	shown := shownHistory{[]shownState{}, []shownElection{}, displaced(overview), sickBrokers(overview)}
 	for i := range states {
 		s := &states[i]
 		shown.Partitions = append(shown.Partitions, shownState{s.Partition.Topic, s.Partition.Partition, s.Leader, s.ISR, s.Replicas})
@@ -67,6 +84,7 @@ type shownFailover struct {
 	// Findings are those of doctor that matter after a failover.
 	Findings  doctor.Findings `json:"findings,omitempty"`
 	Displaced []shownHolding  `json:"displacedAddresses,omitempty"`
+	Sick      []shownSick     `json:"sickBrokers,omitempty"`
 }
 
 // lastFailover returns nil if the journal has none.
@@ -75,5 +93,5 @@ func lastFailover(overview *journal.Overview, found doctor.Findings) *shownFailo
 	if last == nil {
 		return nil
 	}
-	return &shownFailover{last.Wave.At, last.Victims, last.Changes, overview.InSync(), found, displaced(overview)}
+	return &shownFailover{last.Wave.At, last.Victims, last.Changes, overview.InSync(), found, displaced(overview), sickBrokers(overview)}
 }

@@ -59,6 +59,13 @@ groups:
         annotations:
           summary: "A registered broker does not work: {{ $labels.cause }}"
           action: "Others have taken over. understudy doctor names it: check its machine, network and disks."
+      - alert: BrokerSick
+        # A sickness can come and go, so this counts the time: a fifth of the last 10 minutes.
+        expr: max by (sick_broker, symptom) (count_over_time(understudy_broker_sick[10m]) / ignoring (sick_broker, symptom) group_left count_over_time(understudy_sick_brokers[10m])) > 0.2
+        labels: {severity: ticket}
+        annotations:
+          summary: "Broker {{ $labels.sick_broker }} is much slower than the others: {{ $labels.symptom }}"
+          action: "It hands over its leaders. understudy doctor has the evidence: check its network, processors and disks."
       - alert: BrokerCutOff
         expr: understudy_broker_standing > 0
         for: 1m

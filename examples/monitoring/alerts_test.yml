@@ -108,6 +108,11 @@ tests:
       - {series: 'understudy_unresponsive_brokers{instance="a",cause="disk-hung"}', values: '1x80'}
       - {series: 'understudy_unresponsive_brokers{instance="b",cause="disk-hung"}', values: '1x80'}
       - {series: 'understudy_unresponsive_brokers{instance="a",cause="silent"}', values: '0x80'}
+      - {series: 'understudy_sick_brokers{instance="a"}', values: '0x40 1x9 0x9 1x9 1x1'}
+      - {series: 'understudy_sick_brokers{instance="b"}', values: '0x40 1x9 0x9 1x9 1x1'}
+      - {series: 'understudy_broker_sick{instance="a",sick_broker="3",symptom="slow-disk"}', values: '_x41 1x9 _x10 1x9'}
+      - {series: 'understudy_broker_sick{instance="b",sick_broker="3",symptom="slow-disk"}', values: '_x41 1x9 _x10 1x9'}
+      - {series: 'understudy_broker_sick{instance="a",sick_broker="2",symptom="late-answers"}', values: '_x71 1x1'}
       - {series: 'understudy_broker_standing{instance="a"}', values: '2x80'}
       - {series: 'understudy_broker_standing{instance="b"}', values: '0x80'}
       - {series: 'understudy_unreachable_brokers{instance="a"}', values: '1x80'}
@@ -138,6 +143,13 @@ tests:
             exp_annotations:
               summary: "A registered broker does not work: disk-hung"
               action: "Others have taken over. understudy doctor names it: check its machine, network and disks."
+      - eval_time: 18m
+        alertname: BrokerSick
+        exp_alerts:
+          - exp_labels: {severity: ticket, sick_broker: "3", symptom: slow-disk}
+            exp_annotations:
+              summary: "Broker 3 is much slower than the others: slow-disk"
+              action: "It hands over its leaders. understudy doctor has the evidence: check its network, processors and disks."
       - eval_time: 18m
         alertname: BrokerCutOff
         exp_alerts:

@@ -18,6 +18,10 @@ var help = map[string]string{
 	"understudy_appends_held_total":   "Appends that this broker has delayed or refused, by reason.",
 	"understudy_service_address_held": "1 for each service address that this broker holds.",
 
+	"understudy_sick_brokers":               "Brokers that are much slower than the others, or were recently.",
+	"understudy_broker_sick":                "1 for each sick broker. The labels have its id and its symptom.",
+	"understudy_sick_broker_return_seconds": "When a sick broker returns, unless it relapses. Absent while its symptom lasts.",
+
 	"understudy_log_dir_unflushed_seconds":  "The age of the oldest record that a power cut can take.",
 	"understudy_log_dir_room_bytes":         "What producers can still write to a log directory.",
 	"understudy_log_dir_seconds_until_full": "How long the room in a log directory lasts at the rate of the last hour.",

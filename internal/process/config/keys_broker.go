@@ -347,7 +347,7 @@ var brokerKeys = index([]key{
 	{"understudy.service.address.command", String, unset, nil, readOnly, supported, "A program that moves a service address in a cloud. It gets two more arguments: take or release, and the address."},
 	{"understudy.service.address.command.timeout.ms", Int, "10000", atLeast(1), readOnly, supported, "How long that program may run."},
 	{"understudy.service.address.listener", String, unset, nil, readOnly, supported, "The listener whose IP address belongs to the cluster. While this broker is down, another one holds the address and refuses its clients. Linux only."},
-	{"understudy.silence.timeout.ms", Int, "300", atLeast(0), readOnly, supported, "The shortest silence after which other brokers report a broker as unresponsive; it grows on slow links. 0 turns this off, and leaves it to the session timeout."},
+	{"understudy.silence.timeout.ms", Int, "300", atLeast(0), readOnly, supported, "The shortest silence after which other brokers report a broker as unresponsive; it grows on slow links. The limits for a sick broker grow with it. 0 turns both off, and leaves failures to the session timeout."},
 	{"understudy.zookeeper.request.max.bytes", Int, "1048575", atLeast(1024), readOnly, supported, "The ensemble's jute.maxbuffer: topics and configurations that need a larger request are refused. Not a Kafka key."},
 	{"unstable.api.versions.enable", Bool, "false", nil, readOnly, noEffect, "shows unfinished API versions; none are served"},
 	{"unstable.feature.versions.enable", Bool, "false", nil, readOnly, noEffect, "allows unfinished feature versions; there are none"},

@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -11,6 +13,7 @@ import (
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
 )
 
@@ -90,5 +93,21 @@ func TestMetricsOfAFailure(t *testing.T) {
 	}
 	if t.Failed() {
 		t.Log(out.String())
+	}
+}
+
+func TestMetricsNameTheSickBrokers(t *testing.T) {
+	now := time.Unix(100, 0)
+	sick := journal.Sickness{{Broker: 2, Symptom: journal.SlowDisk}, {Broker: 5, Symptom: journal.LateProbes, Until: now.Add(40 * time.Second)}}
+	var out strings.Builder
+	must.NoError(t, metric.WritePrometheus(&out, sickMetrics(sick, now), nil))
+	got := slices.DeleteFunc(slices.Collect(strings.Lines(out.String())), func(line string) bool { return line[0] == '#' })
+	slices.Sort(got)
+	if want := `understudy_broker_sick{sick_broker="2",symptom="slow-disk"} 1
+understudy_broker_sick{sick_broker="5",symptom="late-probes"} 1
+understudy_sick_broker_return_seconds{sick_broker="5"} 40
+understudy_sick_brokers 2
+`; strings.Join(got, "") != want {
+		t.Error(out.String())
 	}
 }

@@ -2,8 +2,10 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/metric"
@@ -154,7 +156,25 @@ func (b *Broker) witnessMetrics() []metric.Metric {
 	for _, cause := range []journal.Cause{journal.Silent, journal.DiskHung} {
 		list = append(list, gauge("understudy_unresponsive_brokers", counts[cause], metric.Label{Name: "cause", Value: string(cause)}))
 	}
+	return append(list, sickMetrics(b.witness.Sick(), time.Now())...)
+}
+
+// sickMetrics name the sick brokers at each broker, because a sick one may be too slow to be scraped.
+func sickMetrics(sick journal.Sickness, now time.Time) []metric.Metric {
+	list := []metric.Metric{gauge("understudy_sick_brokers", int64(len(sick)))}
+	for _, found := range sick {
+		list = append(list, gauge("understudy_broker_sick", 1, brokerLabel(found.Broker), metric.Label{Name: "symptom", Value: string(found.Symptom)}))
+	}
+	for _, found := range sick {
+		if !found.Until.IsZero() {
+			list = append(list, gauge("understudy_sick_broker_return_seconds", int64(max(found.Until.Sub(now), 0)/time.Second), brokerLabel(found.Broker)))
+		}
+	}
 	return list
+}
+
+func brokerLabel(id cluster.BrokerID) metric.Label {
+	return metric.Label{Name: "sick_broker", Value: fmt.Sprint(id)}
 }
 
 // findDevices notes the devices of the log directories while these answer.

@@ -148,9 +148,12 @@ func TestSilentBrokerIsReplacedAndReturns(t *testing.T) {
 			if state, _ := victim.Partition(tp); state.Leader != victim.id || victim.replicas.MayLead(tp) {
 				t.Errorf("the silent broker takes %d for the leader, and may lead: %v", state.Leader, victim.replicas.MayLead(tp))
 			}
-			verdict, err := victim.registry.Unresponsive(t.Context())
-			if found := verdict.Of(victim.Epoch()); err != nil || len(verdict) != 1 || found == nil || found.Cause() != journal.Silent {
-				t.Errorf("verdict %v, %v", verdict, err)
+			view, err := victim.registry.Health(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if found := view.Verdict.Of(victim.Epoch()); len(view.Verdict) != 1 || found == nil || found.Cause() != journal.Silent {
+				t.Errorf("verdict %v", view.Verdict)
 			}
 
 			admin := c.client()

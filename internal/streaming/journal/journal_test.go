@@ -220,6 +220,16 @@ func TestExplainLast(t *testing.T) {
 			o.Unresponsive = Verdict{{Broker: 1, Directory: "/logs"}}
 			o.States[0].ISR = o.States[0].ISR[:2]
 		}, []string{"", "", "", "", proven + "Until broker 1 works again, 1 partition is under-replicated.", ""}},
+		{"a broker is sick", []Wave{wave(1, 0, election("a", 0, 1, 2, Sick, InSync, 0))}, func(o *Overview) {
+			o.Sick = Sickness{{Broker: 1, Since: start, Witnesses: []cluster.BrokerID{2, 3}, Symptom: SlowDisk, Until: start.Add(2 * time.Minute)}}
+			o.Unreachable = []Unreachable{{From: 1, To: 2}}
+			o.States[0].ISR = o.States[0].ISR[:2]
+		}, []string{
+			"Broker 1 was sick at 2026-01-02 03:04:05 UTC, 60 s ago.", "", "", "",
+			proven + "Until broker 1 is well again, 1 partition is under-replicated.",
+			"Broker 1 has been sick since 2026-01-02 03:04:05 UTC: brokers 2 and 3 find that its disk is slow, unlike with other brokers. " +
+				"That has ended, and it returns at 2026-01-02 03:06:05 UTC. " + (&SickBroker{Symptom: SlowDisk}).Remedy(),
+		}},
 		{"some partitions are elected later", []Wave{died, wave(2, time.Second, election("b", 0, 1, -1, Lost, NoRule, 0))}, func(o *Overview) {
 			o.Controller, o.Brokers = 2, o.Brokers[1:]
 			o.States[1].Leader = -1

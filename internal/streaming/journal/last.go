@@ -259,7 +259,7 @@ func (o *Overview) outlook(f *Failover) string {
 	}
 	lost, proven := o.verdict(f)
 	rest := "All replicas are in sync now."
-	if proven && !o.Evidence.Troubled && len(o.Unreachable)+len(o.Unresponsive) == 0 {
+	if proven && !o.Evidence.Troubled && len(o.Unreachable)+len(o.Unresponsive)+len(o.Sick) == 0 {
 		rest = "Nothing to do: all replicas are in sync."
 	}
 	start := "Start broker " + and(sortedKeys(missing))
@@ -281,6 +281,8 @@ func (o *Overview) outlook(f *Failover) string {
 		return fmt.Sprintf("%s%s again: until then, %s.%s", lost, start, underReplicated(len(lagging)), cutOff)
 	case len(lagging) > 0 && len(o.Unresponsive) > 0:
 		return fmt.Sprintf("%sUntil broker %d works again, %s.", lost, o.Unresponsive[0].Broker, underReplicated(len(lagging)))
+	case len(lagging) > 0 && len(o.Sick) > 0:
+		return fmt.Sprintf("%sUntil broker %d is well again, %s.", lost, o.Sick[0].Broker, underReplicated(len(lagging)))
 	case len(lagging) > 0 && (o.Evidence.BrokenLink || len(o.Unreachable) > 0):
 		return fmt.Sprintf("%sRepair the connections between the brokers: %s.", lost, underReplicated(len(lagging)))
 	case len(lagging) > 0:

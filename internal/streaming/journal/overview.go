@@ -29,6 +29,8 @@ type Overview struct {
 	Displaced []Holding
 	// Unresponsive are the registered brokers that do not answer now.
 	Unresponsive Verdict
+	// Sick are those that are much slower than the others now, or were recently.
+	Sick Sickness
 	// Evidence is for Explain and ExplainLast. The ensemble does not have it.
 	Evidence Evidence
 }

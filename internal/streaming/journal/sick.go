@@ -18,6 +18,19 @@ const (
 	SlowDisk    Symptom = "slow-disk"
 )
 
+// Evidence describes a symptom of a broker.
+func (s Symptom) Evidence() string {
+	switch s {
+	case LateAnswers:
+		return "its answers are late"
+	case LateProbes:
+		return "its large answers are late, or do not arrive"
+	case SlowDisk:
+		return "its disk is slow"
+	}
+	return fmt.Sprintf("it has the symptom %q", string(s)) // from a later version
+}
+
 // SickBroker is a responsive broker that is much slower than its peers. It leads only where no other replica can, and
 // joins only the ISRs that need it.
 type SickBroker struct {
@@ -31,11 +44,8 @@ type SickBroker struct {
 }
 
 func (s *SickBroker) String() string {
-	evidence := map[Symptom]string{
-		LateAnswers: "its answers are late", LateProbes: "its large answers are late, or do not arrive", SlowDisk: "its disk is slow",
-	}[s.Symptom]
 	text := fmt.Sprintf("Broker %d has been sick since %s UTC: brokers %s find that %s, unlike with other brokers.",
-		s.Broker, s.Since.UTC().Format(time.DateTime), ids(s.Witnesses), evidence)
+		s.Broker, s.Since.UTC().Format(time.DateTime), and(s.Witnesses), s.Symptom.Evidence())
 	if s.Until.IsZero() {
 		return text
 	}
@@ -44,16 +54,23 @@ func (s *SickBroker) String() string {
 
 // Remedy says what to do.
 func (s *SickBroker) Remedy() string {
-	where := map[Symptom]string{
-		LateAnswers: "Check its machine for lost packets, and for a lack of processor time or memory.",
-		LateProbes:  "Check the speed and the MTU of its network link.",
-		SlowDisk:    "Check its disks.",
-	}[s.Symptom]
-	return where + " It hands over its leaders, and returns by itself some time after the repair."
+	where := "Check its machine for lost packets, a narrow link, and a lack of processor time or memory."
+	switch s.Symptom {
+	case LateProbes:
+		where = "Check its network link for lost packets, its speed and its MTU."
+	case SlowDisk:
+		where = "Check its disks."
+	}
+	return where + " It hands over its leaders. After the repair it returns by itself, later with each relapse."
 }
 
 // Sickness has the sick brokers, ordered by id. It is never changed.
 type Sickness []SickBroker
+
+// Has reports whether a broker is sick.
+func (s Sickness) Has(id cluster.BrokerID) bool {
+	return slices.ContainsFunc(s, func(b SickBroker) bool { return b.Broker == id })
+}
 
 // Of returns the entry of a broker's registration, nil if that one is well.
 func (s Sickness) Of(epoch cluster.BrokerEpoch) *SickBroker {

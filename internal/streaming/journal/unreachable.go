@@ -28,9 +28,12 @@ func (u *Unreachable) String() string {
 	return text
 }
 
-// ExplainedBy reports whether the broker that refuses connections has a disk that hangs. It has then closed its ports
-// to stop, and waits for the disk.
-func (u *Unreachable) ExplainedBy(verdict Verdict) bool {
+// ExplainedBy reports whether the cause is known. A sick broker's link loses attempts to connect in both directions. A
+// broker whose disk hangs has closed its ports to stop, and waits for the disk.
+func (u *Unreachable) ExplainedBy(verdict Verdict, sick Sickness) bool {
+	if u.Handshake == "" && (sick.Has(u.From) || sick.Has(u.To)) {
+		return true
+	}
 	return slices.ContainsFunc(verdict, func(found UnresponsiveBroker) bool { return found.Broker == u.To && found.Cause() == DiskHung })
 }
 
@@ -48,8 +51,11 @@ func (o *Overview) appendUnreachable(text string) string {
 	for i := range o.Unresponsive {
 		text += o.Unresponsive[i].String() + " " + o.Unresponsive[i].Remedy() + "\n"
 	}
+	for i := range o.Sick {
+		text += o.Sick[i].String() + " " + o.Sick[i].Remedy() + "\n"
+	}
 	for i := range o.Unreachable {
-		if !o.Unreachable[i].ExplainedBy(o.Unresponsive) {
+		if !o.Unreachable[i].ExplainedBy(o.Unresponsive, o.Sick) {
 			text += o.Unreachable[i].String() + " " + o.Unreachable[i].Remedy() + "\n"
 		}
 	}

@@ -174,9 +174,11 @@ func (r *Registry) Overview(ctx context.Context) (*journal.Overview, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.Unresponsive, err = r.Unresponsive(ctx); err != nil {
+	view, err := r.Health(ctx)
+	if err != nil {
 		return nil, err
 	}
+	o.Unresponsive, o.Sick = view.Verdict, view.Sick
 	if o.Unreachable, err = r.Unreachable(ctx); err != nil {
 		return nil, err
 	}

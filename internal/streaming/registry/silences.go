@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 )
@@ -96,12 +97,17 @@ func (r *Registry) SilencesAfter(ctx context.Context, earlier []journal.Silence,
 	return reports, err
 }
 
-// Unresponsive returns the brokers that their witnesses have found unresponsive.
-func (r *Registry) Unresponsive(ctx context.Context) (journal.Verdict, error) {
+// Health returns the witnesses' reports, and what follows from them. Without a report, it reads no broker.
+func (r *Registry) Health(ctx context.Context) (*health.View, error) {
 	reports, err := r.Silences(ctx, false)
-	if err != nil || len(reports) == 0 {
+	if err != nil {
 		return nil, err
 	}
-	brokers, err := r.Brokers(ctx, false)
-	return health.Judge(brokers, reports).Verdict, err
+	var brokers []cluster.Broker
+	if len(reports) > 0 {
+		if brokers, err = r.Brokers(ctx, false); err != nil {
+			return nil, err
+		}
+	}
+	return health.Judge(brokers, reports), nil
 }

@@ -58,7 +58,7 @@ func readMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataReq
 	slices.SortFunc(state.Metadata.Brokers, func(a, b kadm.BrokerDetail) int { return int(a.NodeID - b.NodeID) })
 	state.Brokers = state.Metadata.Brokers.NodeIDs()
 	trouble := troubleIn(response)
-	state.Unresponsive, state.Isolated = trouble.Unresponsive, trouble.Isolated
+	state.Unresponsive, state.Sick, state.Isolated = trouble.Unresponsive, trouble.Sick, trouble.Isolated
 	for i := range response.Topics {
 		if t := &response.Topics[i]; t.Topic != nil && kerr.ErrorForCode(t.ErrorCode) == nil { // an error: it is being deleted
 			state.Topics = append(state.Topics, topicOf(t))
@@ -151,7 +151,7 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 func (s *ClusterState) Renewed(metadata *ClusterState) *ClusterState {
 	state := *s
 	state.Metadata, state.Brokers, state.Controller = metadata.Metadata, metadata.Brokers, metadata.Controller
-	state.Unresponsive, state.Isolated = metadata.Unresponsive, metadata.Isolated
+	state.Unresponsive, state.Sick, state.Isolated = metadata.Unresponsive, metadata.Sick, metadata.Isolated
 	state.Unanswered = maps.Clone(s.Unanswered) // a broker that did not answer then may have restarted
 	maps.DeleteFunc(state.Unanswered, func(_ int32, err error) bool { return !errors.Is(err, kerr.InvalidRequest) })
 	state.Topics = slices.Clone(metadata.Topics)

@@ -54,6 +54,7 @@ type ClusterState struct {
 	Readers          *Readers     // nil: not read
 	Standby          *plan.Answer // nil: the cluster is active
 	Unresponsive     journal.Verdict
+	Sick             journal.Sickness
 	Silences         []journal.Silence
 	Waves            []journal.Wave // the whole journal
 	LossyElections   []journal.Event
@@ -303,10 +304,10 @@ func (s *ClusterState) readReports(ctx context.Context, brokers *Client, ensembl
 	if connections == nil {
 		s.Displaced, connections = znodes.DisplacedAddresses(ctx)
 	}
-	verdict, silences := znodes.Unresponsive(ctx)
+	view, silences := znodes.Health(ctx)
 	if silences == nil {
-		s.renewVerdict(verdict)
-		s.Silences, silences = znodes.Silences(ctx, false)
+		s.renewVerdict(view.Verdict)
+		s.Sick, s.Silences = view.Sick, view.Reports
 	}
 	kept, err := znodes.Journal(ctx)
 	if err == nil {
@@ -379,6 +380,9 @@ func (s *ClusterState) renewVerdict(verdict journal.Verdict) {
 func (s *ClusterState) IsUnresponsive(id int32) bool {
 	return slices.ContainsFunc(s.Unresponsive, func(u journal.UnresponsiveBroker) bool { return int32(u.Broker) == id })
 }
+
+// IsSick reports whether a broker is much slower than the others, or was recently.
+func (s *ClusterState) IsSick(id int32) bool { return s.Sick.Has(cluster.BrokerID(id)) }
 
 // Replaced returns why a broker may not lead although it runs: it is silent, or its disk hangs. Otherwise it returns nil.
 func (s *ClusterState) Replaced(id int32) *journal.UnresponsiveBroker {

@@ -118,10 +118,13 @@ func (s *session) warnHidden(state *admin.ClusterState) {
 	s.warnOfUnresponsive(state)
 }
 
-// warnOfUnresponsive names the replaced brokers, and the cause.
+// warnOfUnresponsive names the replaced brokers and the sick ones, and the cause.
 func (s *session) warnOfUnresponsive(state *admin.ClusterState) {
 	for _, cause := range state.Unresponsive.Describe() {
 		s.note("WARN: %s", cause)
+	}
+	for i := range state.Sick {
+		s.note("WARN: %s", &state.Sick[i])
 	}
 }
 

@@ -271,12 +271,13 @@ func (r *roller) checkOthers(ctx context.Context, id int32) string {
 	}
 	others := slices.DeleteFunc(state.Brokers, func(other int32) bool { return other == id })
 	silences, err := r.znodes().Silences(ctx, false)
-	if problem := firstProblem(doctor.CheckLinks(others, nil, silences), err); problem != "" {
+	silences = slices.DeleteFunc(silences, func(s journal.Silence) bool { return s.Symptom != "" }) // a slow broker can take over
+	if problem := firstProblem(doctor.CheckLinks(others, nil, nil, silences), err); problem != "" {
 		return problem
 	}
 	unreachable, err := r.znodes().Unreachable(ctx)
 	unreachable = slices.DeleteFunc(unreachable, func(u journal.Unreachable) bool { return int32(u.From) == id || int32(u.To) == id })
-	if problem := firstProblem(doctor.CheckConnections(unreachable, nil), err); problem != "" {
+	if problem := firstProblem(doctor.CheckConnections(unreachable, nil, nil), err); problem != "" {
 		return problem + " If the restarts are the repair, use --accept-downtime."
 	}
 	return firstProblem(doctor.CheckServing(ctx, r.Client, others))

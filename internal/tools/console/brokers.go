@@ -104,6 +104,7 @@ type brokerRow struct {
 	Running        bool
 	Unreachable    bool // it runs, but does not answer the console
 	Unresponsive   bool // it runs, but the others have replaced it
+	Sick           bool // it is much slower than the others
 }
 
 // brokerRows returns the running brokers, and those that have replicas but do not run.

@@ -107,6 +107,7 @@ func (c *clusterView) derive() {
 	for i := range c.brokers {
 		b := &c.brokers[i]
 		b.Unresponsive = c.Replaced(b.ID) != nil
+		b.Sick = c.IsSick(b.ID)
 		b.Running = b.Running || b.Unresponsive // metadata leave out one that is silent
 		b.Unreachable = b.Running && !b.Unresponsive && c.unreachable[b.ID] != nil
 	}
@@ -182,7 +183,7 @@ func troubleOf(state *admin.ClusterState, topic *admin.Topic) (found trouble) {
 
 // stateOf returns the state of the cluster as the ensemble knows it, in the form that brokers answer.
 func stateOf(o *journal.Overview) *admin.ClusterState {
-	state := &admin.ClusterState{Controller: int32(o.Controller), Unresponsive: o.Unresponsive}
+	state := &admin.ClusterState{Controller: int32(o.Controller), Unresponsive: o.Unresponsive, Sick: o.Sick}
 	state.Metadata.Controller = state.Controller
 	for _, b := range o.Brokers {
 		detail := kadm.BrokerDetail{NodeID: int32(b.ID)}

@@ -36,8 +36,8 @@ func (s *snapshot) headline() *headline {
 	// The notes are about the members that doctor was given.
 	more := slices.DeleteFunc(doctor.CheckEnsemble(s.members), func(f doctor.Finding) bool { return f.Severity == doctor.Note })
 	if past != nil {
-		more = slices.Concat(more, doctor.CheckUnresponsive(past.unresponsive), doctor.CheckConnections(past.unreachable, past.unresponsive), past.brokenLinks,
-			doctor.CheckServiceAddresses(past.displaced))
+		more = slices.Concat(more, doctor.CheckUnresponsive(past.unresponsive), doctor.CheckSick(past.sick),
+			doctor.CheckConnections(past.unreachable, past.unresponsive, past.sick), past.brokenLinks, doctor.CheckServiceAddresses(past.displaced))
 	}
 	lossy := past.events(s.sees(), topMax, func(e *event) bool { return e.Rule.Lossy() && time.Since(e.At) < journal.Recent })
 	for _, e := range lossy {
@@ -49,7 +49,11 @@ func (s *snapshot) headline() *headline {
 // headline takes the findings that are not from the brokers, and the journal's doubt that its elections have kept
 // all records.
 func (c *clusterView) headline(more doctor.Findings, doubt string) *headline {
-	told := func(f doctor.Finding) bool { return f.Kind == doctor.BrokerDown || slices.Contains(more, f) }
+	// The text about a sick broker changes, and the brokers' version can be older than the ensemble's.
+	toldSick := slices.ContainsFunc(more, func(f doctor.Finding) bool { return f.Kind == doctor.Sick })
+	told := func(f doctor.Finding) bool {
+		return f.Kind == doctor.BrokerDown || f.Kind == doctor.Sick && toldSick || slices.Contains(more, f)
+	}
 	findings := slices.Concat(more, slices.DeleteFunc(slices.Clone(c.findings), told)).Sorted()
 	h := &headline{Class: "good", Text: c.summary(), Others: findings}
 	promote := func(class string, at int) {
@@ -58,7 +62,8 @@ func (c *clusterView) headline(more doctor.Findings, doubt string) *headline {
 	// Other warnings are about what may happen. They follow the headline, and do not mark every page.
 	urgent := slices.IndexFunc(findings, func(f doctor.Finding) bool {
 		return f.Severity == doctor.Critical ||
-			f.Severity == doctor.Warning && (f.Kind == doctor.RecordsLost || f.Kind == doctor.ReadersHindered || f.Kind == doctor.Closed || slices.Contains(more, f))
+			f.Severity == doctor.Warning && (f.Kind == doctor.RecordsLost || f.Kind == doctor.ReadersHindered || f.Kind == doctor.Closed ||
+				f.Kind == doctor.Sick || slices.Contains(more, f))
 	})
 	if urgent < 0 && c.trouble != (trouble{}) && len(findings) > 0 && findings[0].Severity == doctor.Warning {
 		urgent = 0

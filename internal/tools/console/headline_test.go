@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"understudy/internal/streaming/journal"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/doctor"
 )
@@ -55,5 +56,22 @@ func TestHeadlineBeforeTheChecks(t *testing.T) {
 	s.health = &health{}
 	if h := s.headline(nil, ""); h.Records != "" {
 		t.Errorf("after: %+v", h)
+	}
+}
+
+func TestASickBrokerIsTheHeadline(t *testing.T) {
+	ofBrokers := journal.Sickness{{Broker: 2, Symptom: journal.SlowDisk}}
+	ofEnsemble := journal.Sickness{{Broker: 2, Symptom: journal.SlowDisk, Until: time.Date(2020, 1, 1, 6, 0, 0, 0, time.UTC)}}
+	s := &clusterView{health: &health{}, ClusterState: &admin.ClusterState{
+		Brokers: []int32{1, 2}, Metadata: kadm.Metadata{Brokers: kadm.BrokerDetails{{NodeID: 1}, {NodeID: 2}}}, Sick: ofBrokers,
+	}}
+	s.derive()
+	if s.brokers[0].Sick || !s.brokers[1].Sick {
+		t.Errorf("%+v", s.brokers)
+	}
+	for want, more := range map[string]doctor.Findings{ofBrokers[0].String(): nil, ofEnsemble[0].String(): doctor.CheckSick(ofEnsemble)} {
+		if h := s.headline(more, ""); h.Class != "warning" || h.Text != want || !strings.HasPrefix(h.Remedy, "Check its disks.") || len(h.Others) > 0 {
+			t.Errorf("%+v", h)
+		}
 	}
 }

@@ -25,6 +25,7 @@ type history struct {
 	unreachable  []journal.Unreachable
 	displaced    []journal.Holding
 	unresponsive journal.Verdict
+	sick         journal.Sickness
 	brokenLinks  doctor.Findings
 	doubt        string // see journal.Account
 }
@@ -107,14 +108,12 @@ func (s *snapshot) readHistory(ctx context.Context, session *zkclient.Client) (h
 		return nil, err
 	}
 	h.doubt = cmp.Or(present.Account(since).Doubt, h.doubt)
-	if h.unresponsive, err = reg.Unresponsive(ctx); err != nil {
-		return nil, err
-	}
-	silences, err := reg.Silences(ctx, false)
+	view, err := reg.Health(ctx)
 	if err != nil {
 		return nil, err
 	}
-	h.brokenLinks = doctor.CheckLinks(brokerIDs(present.Brokers), h.unresponsive, silences)
+	h.unresponsive, h.sick = view.Verdict, view.Sick
+	h.brokenLinks = doctor.CheckLinks(brokerIDs(present.Brokers), h.unresponsive, h.sick, view.Reports)
 	if h.displaced, err = reg.DisplacedAddresses(ctx); err != nil {
 		return nil, err
 	}

@@ -44,10 +44,10 @@ func Diagnose(s *admin.ClusterState) Findings {
 	}
 	return slices.Concat(
 		checkIsolation(s), CheckEnsemble(s.Members), checkController(s), checkTruncations(s), checkRepairs(s), checkElections(s), CheckGroups(s, s.Readers),
-		CheckUnresponsive(s.Unresponsive), checkSpace(s.Spaces, s.Unresponsive), checkClocks(s.Spaces),
+		CheckUnresponsive(s.Unresponsive), CheckSick(s.Sick), checkSpace(s.Spaces, s.Unresponsive), checkClocks(s.Spaces),
 		checkPartitions(s), checkDirectories(s), checkFolders(s), checkAddresses(s), checkOutdated(s), checkBrokers(s), checkTiers(s), checkStandby(s),
-		checkDeletions(s), checkLimits(s), checkTokens(s), CheckConnections(s.Unreachable, s.Unresponsive), CheckServiceAddresses(s.Displaced),
-		CheckLinks(s.Brokers, s.Unresponsive, s.Silences), CheckTransactions(s, open, s.At, transactionNoteAge), checkGaps(s),
+		checkDeletions(s), checkLimits(s), checkTokens(s), CheckConnections(s.Unreachable, s.Unresponsive, s.Sick), CheckServiceAddresses(s.Displaced),
+		CheckLinks(s.Brokers, s.Unresponsive, s.Sick, s.Silences), CheckTransactions(s, open, s.At, transactionNoteAge), checkGaps(s),
 	).sparingTiers(s).Sorted()
 }
 
@@ -127,7 +127,7 @@ func checkBrokers(s *admin.ClusterState) Findings {
 
 func checkOutdated(s *admin.ClusterState) (found Findings) {
 	for _, id := range s.Outdated {
-		if s.Replaced(id) != nil { // that finding has the cause
+		if s.Replaced(id) != nil || s.IsSick(id) || s.IsSick(s.Controller) { // that finding has the cause
 			continue
 		}
 		found.add(Critical, fmt.Sprintf("Broker %d has outdated metadata, so clients that ask it miss topics or go to the wrong leaders.", id),

@@ -14,11 +14,11 @@ import (
 	"understudy/internal/tools/admin"
 )
 
-// CheckConnections finds running brokers that cannot connect to each other, unless the verdict has the cause.
-func CheckConnections(unreachable []journal.Unreachable, verdict journal.Verdict) Findings {
+// CheckConnections finds running brokers that cannot connect to each other, unless another finding has the cause.
+func CheckConnections(unreachable []journal.Unreachable, verdict journal.Verdict, sick journal.Sickness) Findings {
 	var found Findings
 	for i := range unreachable {
-		if !unreachable[i].ExplainedBy(verdict) {
+		if !unreachable[i].ExplainedBy(verdict, sick) {
 			found.add(Critical, unreachable[i].String(), unreachable[i].Remedy()).Kind = NoConnection
 		}
 	}
@@ -34,11 +34,13 @@ func CheckUnresponsive(verdict journal.Verdict) Findings {
 	return found
 }
 
-// CheckLinks finds running brokers that hear nothing of each other, while the rest hear both.
-func CheckLinks(running []int32, unresponsive journal.Verdict, silences []journal.Silence) Findings {
+// CheckLinks finds running brokers that hear nothing of each other, or only late, while the rest hear both. It leaves out
+// the links of a sick broker, whose own reports blame the others.
+func CheckLinks(running []int32, unresponsive journal.Verdict, sick journal.Sickness, silences []journal.Silence) Findings {
 	var found Findings
 	responsive := func(id cluster.BrokerID) bool {
-		return slices.Contains(running, int32(id)) && !slices.ContainsFunc(unresponsive, func(u journal.UnresponsiveBroker) bool { return u.Broker == id })
+		return slices.Contains(running, int32(id)) && !sick.Has(id) &&
+			!slices.ContainsFunc(unresponsive, func(u journal.UnresponsiveBroker) bool { return u.Broker == id })
 	}
 	for _, report := range silences {
 		var unheard []int32
@@ -52,7 +54,7 @@ func CheckLinks(running []int32, unresponsive journal.Verdict, silences []journa
 				"Check the network and the firewalls between the two. Replication between them may have stopped.").Kind = BrokenLink
 		}
 	}
-	return found
+	return append(found, checkSuspicions(silences, responsive)...)
 }
 
 // CheckServing finds those of some running brokers that this user cannot use at their addresses for clients.
@@ -81,6 +83,9 @@ func checkAddresses(s *admin.ClusterState) Findings {
 		case errors.As(err, new(*kerr.Error)):
 			found.add(Warning, fmt.Sprintf("Broker %d is not checked, because it answers with an error: %s.", id, strings.TrimSuffix(err.Error(), ".")),
 				"Look again in a moment. If it stays so, look into the broker's log.").Kind = Incomplete
+		case err != nil && s.IsSick(id): // that finding has the cause
+			found.add(Warning, fmt.Sprintf("Broker %d is not checked, because it is sick, and does not answer this machine in time.", id),
+				"Look again when it is well.").Kind = Incomplete
 		case err != nil:
 			found.add(Critical, fmt.Sprintf("Broker %d does not answer this machine at %s, its address for clients: %v.", id, address, err),
 				"See whether its machine is down or frozen. If the broker runs, correct advertised.listeners, the name in DNS or /etc/hosts, or the firewall. "+

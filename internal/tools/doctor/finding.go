@@ -37,6 +37,7 @@ const (
 	ReadersHindered             // a group misses records, or a transaction holds them back
 	Incomplete                  // the brokers have not told everything, so there may be more
 	Closed                      // the cluster is a standby, or fenced
+	Sick                        // a broker is much slower than the others
 )
 
 // Finding is something that is wrong, and what to do about it. Doctor, the console and explain show the same ones.

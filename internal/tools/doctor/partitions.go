@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
@@ -15,7 +16,7 @@ import (
 type partitionGroups struct {
 	undescribed, offline, waiting, stranded, refusing, lagging, single, fewerCopies, noSpare, moved []*admin.Partition
 
-	laggards     []int32       // the brokers whose replicas are lagging
+	laggards     []int32       // the brokers whose replicas are lagging, or their sick leaders
 	byDeadBroker map[int32]int // how many replicas it has
 }
 
@@ -55,9 +56,12 @@ func group(s *admin.ClusterState) *partitionGroups {
 			})
 			if len(behind) > 0 {
 				g.lagging = append(g.lagging, p)
+				if s.IsSick(p.Leader) { // its followers are not to blame
+					behind = []int32{p.Leader}
+				}
 				g.laggards = append(g.laggards, behind...)
 			}
-			if preferred := p.Replicas[0]; p.Leader != preferred && slices.Contains(p.InSync, preferred) {
+			if preferred := p.Replicas[0]; p.Leader != preferred && slices.Contains(p.InSync, preferred) && !s.IsSick(preferred) {
 				g.moved = append(g.moved, p)
 			}
 		}
@@ -88,7 +92,14 @@ func lagRemedy(s *admin.ClusterState, laggards []int32) string {
 	if len(cannotCatchUp(s, laggards)) == len(laggards) {
 		return bringBack(s, laggards) + "."
 	}
-	return "If " + admin.BrokerList(laggards) + " started recently, wait. Otherwise look for errors of disk and network in the log."
+	var remedies []string
+	if sick := slices.DeleteFunc(slices.Clone(laggards), func(id int32) bool { return !s.IsSick(id) }); len(sick) > 0 {
+		remedies = append(remedies, "End the sickness of "+admin.BrokerList(sick)+". The replicas then catch up by themselves.")
+	}
+	if others := slices.DeleteFunc(slices.Clone(laggards), s.IsSick); len(others) > 0 {
+		remedies = append(remedies, "If "+admin.BrokerList(others)+" started recently, wait. Otherwise look for errors of disk and network in the log.")
+	}
+	return strings.Join(remedies, " ")
 }
 
 // brokersOf collects some brokers of each partition.
