@@ -195,12 +195,12 @@ func measureClients(ctx context.Context, r *run, f fault, c cast, short []string
 	if err != nil {
 		return err
 	}
-	t, err := c.open(ctx, dir, f, zones{})
+	t, err := c.open(ctx, dir, f.action.NeedsMachines(), zones{})
 	if err != nil {
 		return err
 	}
 	defer t.Close()
-	if err := t.start(ctx, c, clientsPartitions, clientsEvery); err != nil {
+	if err := t.start(ctx, c, trial.LoadConfig{Partitions: clientsPartitions, Every: clientsEvery}); err != nil {
 		return err
 	}
 	admin, err := kadm.NewOptClient(kgo.SeedBrokers(t.Bootstrap()...), kgo.MetadataMinAge(clientsEvery))

@@ -50,7 +50,11 @@ func failoverCommand() *cobra.Command {
 	for _, f := range faults {
 		names = append(names, f.name)
 	}
-	cmd.Flags().StringSliceVar(&options.only, "only", nil, "the faults to measure: "+strings.Join(names, ", ")+"; all without it")
+	for _, row := range sickRows {
+		names = append(names, row.name)
+	}
+	cmd.Flags().StringSliceVar(&options.only, "only", nil,
+		"the faults to measure: "+strings.Join(names, ", ")+"; "+allSick+" for those from "+sickRows[0].name+" on, which have one round; all without it")
 	cmd.Flags().BoolVar(&options.clients, "clients", false, "measure what five projects' clients notice (needs java, mvn, python3 and npm)")
 	cmd.Flags().StringSliceVar(&options.short, "short-timeouts", nil, "with --clients: who gets short timeouts in place of the defaults: producer, consumer")
 	cmd.Flags().BoolVar(&options.serviceAddresses, "service-addresses", false, "clients reach our brokers at service addresses, in the faults that need root")
@@ -150,13 +154,24 @@ func (o *failoverOptions) run(ctx context.Context, r *run) error {
 			return err
 		}
 	}
+	return errors.Join(o.runFaults(ctx, r), o.runSick(ctx, r))
+}
+
+func (o *failoverOptions) wants(row string) bool {
+	return len(o.only) == 0 || slices.Contains(o.only, row)
+}
+
+func (o *failoverOptions) runFaults(ctx context.Context, r *run) error {
+	if !slices.ContainsFunc(faults, func(f fault) bool { return o.wants(f.name) }) {
+		return nil
+	}
 	fmt.Printf("3 coordinators and 3 brokers on loopback, defaults; topic of %d partitions, 3 replicas, min.insync.replicas 2; acks=all, idempotent;\n", failoverPartitions)
 	fmt.Printf("durability: records in the page cache of every in-sync replica (Kafka's default), coordinator fsyncs every write; the client retries every 10 ms;\n")
 	fmt.Printf("a record to each partition every %v, so a gap of about that length is no interruption; times in ms; ratio: of the median to Apache Kafka's on Apache ZooKeeper\n\n", failoverEvery)
 	printFailoverHeader("longest time without an acknowledgement, per round")
 	var failed []error
 	for _, f := range faults {
-		if len(o.only) > 0 && !slices.Contains(o.only, f.name) || o.clients && !f.forClients() {
+		if !o.wants(f.name) || o.clients && !f.forClients() {
 			continue
 		}
 		fmt.Println(f.what)
@@ -189,9 +204,9 @@ func (o *failoverOptions) run(ctx context.Context, r *run) error {
 	return errors.Join(failed...)
 }
 
-// open returns a rig that can play a fault.
-func (c cast) open(ctx context.Context, dir string, f fault, z zones) (*testbed, error) {
-	r, err := rig.Open(ctx, rig.Options{Machines: f.action.NeedsMachines(), Bound: recoveryBound, Options: fleet.Options{
+// open returns a rig. See rig.Options for machines.
+func (c cast) open(ctx context.Context, dir string, machines bool, z zones) (*testbed, error) {
+	r, err := rig.Open(ctx, rig.Options{Machines: machines, Bound: recoveryBound, Options: fleet.Options{
 		Dir: dir, Members: 3, Brokers: max(3, len(z.layout)),
 		StartTimeout: recoveryBound, ManualTimes: c.members.IsUnderstudy(),
 		MemberProgram:    func(int) *fleet.Program { return c.members },
@@ -202,7 +217,7 @@ func (c cast) open(ctx context.Context, dir string, f fault, z zones) (*testbed,
 }
 
 // start starts the servers and the load.
-func (t *testbed) start(ctx context.Context, c cast, partitions int32, every time.Duration) error {
+func (t *testbed) start(ctx context.Context, c cast, load trial.LoadConfig) error {
 	if t.Network != nil && c.serviceAddresses {
 		if err := t.Brokers.Each(t.Network.GiveServiceAddress); err != nil {
 			return err
@@ -216,14 +231,13 @@ func (t *testbed) start(ctx context.Context, c cast, partitions int32, every tim
 		return err
 	}
 	if t.zones.layout != "" {
-		every *= 20 // many brokers need the processors, and it is the probe that measures
+		load.Every *= 20 // many brokers need the processors, and it is the probe that measures
 		if err := t.spreadTopics(ctx); err != nil {
 			return err
 		}
 	}
-	return t.StartLoad(ctx, trial.LoadConfig{
-		Topic: failoverTopic, Partitions: partitions, Replicas: 3, MinInsync: 2, Every: every,
-	})
+	load.Topic, load.Replicas, load.MinInsync = failoverTopic, 3, 2
+	return t.StartLoad(ctx, load)
 }
 
 // rounds plays rounds until one fails, each with the preferred leaders, and then audits the load.
@@ -246,12 +260,12 @@ func measure(ctx context.Context, r *run, f fault, c cast, z zones, original tim
 	if err != nil {
 		return 0, err
 	}
-	t, err := c.open(ctx, dir, f, z)
+	t, err := c.open(ctx, dir, f.action.NeedsMachines(), z)
 	if err != nil {
 		return 0, err
 	}
 	defer t.Close()
-	if err := t.start(ctx, c, failoverPartitions, failoverEvery); err != nil {
+	if err := t.start(ctx, c, trial.LoadConfig{Partitions: failoverPartitions, Every: failoverEvery}); err != nil {
 		return 0, err
 	}
 	if f.probed() {

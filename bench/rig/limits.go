@@ -81,16 +81,19 @@ func (s SlowDisks) For(program *fleet.Program) *fleet.Program {
 }
 
 // Limit sets the time for a read of a disk, of at most a second, until its next Remount.
-func (s SlowDisks) Limit(d Disk, read time.Duration) error {
+func (s SlowDisks) Limit(d Disk, read time.Duration) error { return s.limit(d, "read", read) }
+
+// limit takes the operation "read" or "write".
+func (s SlowDisks) limit(d Disk, operation string, each time.Duration) error {
 	numbers, err := d.attribute("dev")
 	if err != nil {
 		return err
 	}
-	perSecond := int64(time.Second / read)
+	perSecond := int64(time.Second / each)
 	if s.version1 {
-		return s.group.set("blkio.throttle.read_iops_device", fmt.Sprintf("%s %d", numbers, perSecond))
+		return s.group.set("blkio.throttle."+operation+"_iops_device", fmt.Sprintf("%s %d", numbers, perSecond))
 	}
-	return s.group.set("io.max", fmt.Sprintf("%s riops=%d", numbers, perSecond))
+	return s.group.set("io.max", fmt.Sprintf("%s %ciops=%d", numbers, operation[0], perSecond))
 }
 
 // Remove ends the limits.

@@ -14,7 +14,7 @@ import (
 // Network is a bridge with a network namespace for each server. The load stays in the namespace
 // of this process, at the bridge's own address, and is never cut off itself.
 //
-// A packet filter (a classic BPF program of one instruction, "drop", at the host's end of the
+// A packet filter (a classic BPF program at the host's end of the
 // server's cable) cuts either direction. It needs no kernel module but cls_bpf, and drops
 // silently, as a broken switch does: no side gets an error.
 type Network struct {
@@ -141,16 +141,19 @@ func (n *Network) GiveServiceAddress(broker *fleet.Node) error {
 }
 
 // cut drops a server's packets at some hooks.
-func (n *Network) cut(hooks ...string) (begin, cure change) {
-	filter := func(verb string, program ...string) change {
+func (n *Network) cut(hooks ...string) (begin, cure change) { return n.filter(dropping(), hooks...) }
+
+// filter applies a BPF program to a server's packets at some hooks.
+func (n *Network) filter(program string, hooks ...string) (begin, cure change) {
+	edit := func(verb string, arguments ...string) change {
 		return func(ctx context.Context, node *fleet.Node) (err error) {
 			for _, hook := range hooks {
-				err = errors.Join(err, Command(ctx, "tc filter "+verb+" dev "+n.ports[node.Name]+" "+hook, program...))
+				err = errors.Join(err, Command(ctx, "tc filter "+verb+" dev "+n.ports[node.Name]+" "+hook, arguments...))
 			}
 			return err
 		}
 	}
-	return filter("add", "bpf", "direct-action", "bytecode", "1,6 0 0 2"), filter("del") // return TC_ACT_SHOT
+	return edit("add", "bpf", "direct-action", "bytecode", program), edit("del")
 }
 
 // separate drops the packets between a server and some others, and with clients those of this process, too.

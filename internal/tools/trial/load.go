@@ -44,6 +44,8 @@ type LoadConfig struct {
 	RequestTimeout time.Duration
 	// BatchBytes bounds the producer's batches; 0 leaves the client's default.
 	BatchBytes int32
+	// Acknowledged is called for each acknowledgement, with the time at which its record was sent. It may be nil.
+	Acknowledged func(sent time.Time)
 	// Logger receives the errors of the clients; nil drops them.
 	Logger *slog.Logger
 	// ProducerLogger receives the log of the producer's client; nil drops it.
@@ -208,6 +210,9 @@ func (l *Load) send(ctx context.Context, partition int32, value []byte) {
 			return
 		}
 		l.gaps[partition].Success(sent)
+		if l.config.Acknowledged != nil {
+			l.config.Acknowledged(sent)
+		}
 		l.ledger.Acknowledge(number, record.Partition, record.Offset)
 	})
 }
