@@ -86,6 +86,28 @@ func TestALeaderThatIsCutOffDoesNotAskToBeKept(t *testing.T) {
 	}
 }
 
+func TestAFollowerThatJoinsDoesNotHideALead(t *testing.T) {
+	r := leaderOf(t, 0, 1, 2)
+	r.Appended(10, at(second))
+	r.AppendedAlone(10, second)
+	r.Age(2*second, time.Millisecond)
+	r.lead.counters = []lagCounter{{id: 2, points: aheadAfter * calmSamples}}
+	if settle(r, sampled(t, r, 1, 2), nil); !r.Ahead() {
+		t.Fatal("it is not ahead")
+	}
+	if _, change := fetched(r, 3, 0, 3*second); change != nil {
+		t.Fatalf("broker 3 joins, and is not known to lag: %+v", change)
+	}
+	settle(r, sampled(t, r, aheadAfter-1, 2, 3), nil)
+	_, change := fetched(r, 3, 0, 4*second)
+	if change == nil {
+		t.Fatal("broker 3 does not join")
+	}
+	if settle(r, change, nil); !r.Ahead() {
+		t.Error("it is no longer ahead")
+	}
+}
+
 func TestDrainWaitsForTheWholeISR(t *testing.T) {
 	r := outrunning(t)
 	for _, id := range []cluster.BrokerID{2, 3} {

@@ -142,6 +142,9 @@ func (r *Replica) maybeExpand(follower *remote, env *Environment) *Change {
 	if follower.logEnd < r.highWatermark || follower.logEnd < r.epochStartOffset || !r.mayJoin(follower, env) {
 		return nil
 	}
+	if r.wouldHideLead(follower.id) {
+		return nil
+	}
 	return r.propose(expand, append(slices.Clone(r.isr.committed), follower.id))
 }
 
