@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"testing"
 
 	"understudy/internal/streaming/cluster"
@@ -38,6 +39,39 @@ func TestACutBetweenZonesNeedsFewReportsForEachBroker(t *testing.T) {
 		if f.controller%3 != 0 {
 			t.Errorf("of %d brokers, the controller is %d, at an end of the cut", size, f.controller)
 		}
+	}
+}
+
+// cutFromWitnesses returns a large cluster in which broker 12 has just lost the links to its witnesses, and no other.
+func cutFromWitnesses(t *testing.T) (f *fleet, witnesses []cluster.BrokerID) {
+	f = newFleet(t, 24)
+	for _, n := range f.nodes {
+		if slices.ContainsFunc(n.peers, func(p *Peer) bool { return p.ID == 12 && p.near }) {
+			witnesses = append(witnesses, n.self)
+		}
+	}
+	f.cut = func(a, b cluster.BrokerID) bool {
+		return (a == 12 && slices.Contains(witnesses, b)) || (b == 12 && slices.Contains(witnesses, a))
+	}
+	return f, witnesses
+}
+
+func TestABrokerServesSoonAfterItHasDisputedItsVerdict(t *testing.T) {
+	f, _ := cutFromWitnesses(t)
+	f.expect(ticksPerTimeout+1, 12)
+	f.expectStanding(2*settled, 12, cluster.Trusted)
+}
+
+func TestADisputeOutlastsTheRepairOfItsLink(t *testing.T) {
+	f, witnesses := cutFromWitnesses(t)
+	f.expect(longest + settled)
+	f.cut = func(from, to cluster.BrokerID) bool { return to == 12 && slices.Contains(witnesses, from) } // their connections return later
+	for range 2 * settled {
+		f.expect(1)
+	}
+	f.cut = pairs("")
+	if f.expect(settled); len(f.view.Reports) > 0 {
+		t.Errorf("left: %+v", f.view.Reports)
 	}
 }
 

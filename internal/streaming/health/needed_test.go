@@ -119,7 +119,7 @@ var switches = map[string][]mutant.Edit{
 	"standing":      {{File: inHealth + "standing.go", Old: "m.out.Status = status", New: "m.out.Status.Lease = status.Lease", Kind: mutant.Statement}},
 	"doubt":         {{File: inReplication + "standing.go", Old: "doubt{lasts, m.standing.doubts.Load()}", New: "doubt{}", Kind: mutant.Value}},
 	"untold": {
-		never(inHealth+"standing.go", "e.peers > 1 && missesController"),
+		never(inHealth+"standing.go", "e.peers > 1 && m.missesController()"),
 		never(inHealth+"standing.go", "!m.links.Hears(m.local.Controller, p.ID)"),
 		never(inStreaming+"broker/untold.go", "b.hasEnsemble()"),
 	},

@@ -47,6 +47,8 @@ type Peer struct {
 	stalled  bool // it answers pings, but sends no records
 	downFor  int  // ticks in a row at which it was unheard, or asked to be reported
 	reported bool // by this broker
+
+	disputeLasts int // for so many more ticks, this broker disputes its vote
 }
 
 // Answer is what a peer says to a ping. A broker without its ensemble asks for the list of brokers instead.

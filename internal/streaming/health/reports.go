@@ -39,7 +39,8 @@ func (m *Monitor) reportPeers(now time.Time) (reports []journal.Silence) {
 			p.reported = m.mayReport(now, p.Epoch)
 		}
 		packed := p.reported && !p.near && m.view.mayPack
-		if packed || (votes && m.disputes(p)) {
+		m.reviewDispute(p)
+		if packed || (votes && p.disputeLasts > 0) {
 			toPack = append(toPack, report)
 		}
 		if p.reported && !packed {
@@ -64,14 +65,22 @@ func (m *Monitor) reportPeers(now time.Time) (reports []journal.Silence) {
 	return reports
 }
 
-// disputes reports whether a peer votes against this broker, and is not heard here either. In a large cluster, the witnesses
-// are only a sample: after a cut between two zones, most of them can be beyond it, although most brokers hear this one.
-func (m *Monitor) disputes(p *Peer) bool {
-	if len(m.peers) <= WitnessesMax || !m.view.mayPack || !p.unheard {
-		return false
+// reviewDispute lets a tick pass for the dispute of a peer's vote against this broker. One begins if that peer is not heard
+// here either. In a large cluster, the witnesses are only a sample: after a cut between two zones, most of them can be beyond
+// it, although most brokers hear this one. After the repair, this broker can hear the peer before the peer withdraws its vote.
+func (m *Monitor) reviewDispute(p *Peer) {
+	isOfPeer := func(vote *journal.Silence) bool { return vote.Witness == p.ID }
+	switch {
+	case !m.mayDispute() || !slices.ContainsFunc(m.view.about[m.local.Epoch].votes, isOfPeer):
+		p.disputeLasts = 0
+	case p.unheard:
+		p.disputeLasts = longest
+	case p.disputeLasts > 0:
+		p.disputeLasts--
 	}
-	return slices.ContainsFunc(m.view.about[m.local.Epoch].votes, func(vote *journal.Silence) bool { return vote.Witness == p.ID })
 }
+
+func (m *Monitor) mayDispute() bool { return len(m.peers) > WitnessesMax && m.view.mayPack }
 
 // concerns reports whether this broker has to report the peer at a place in its ring.
 func (m *Monitor) concerns(place int, p *Peer, votes bool) bool {

@@ -138,7 +138,8 @@ func (m *Monitor) examine(now time.Time, tick *Tick) {
 		}
 		// An outage is no sickness: for a silent peer, the time stands still, unless a witness has found it slow.
 		outage := p.silent && len(m.view.about[p.Epoch].suspicions) == 0
-		if !m.view.mayProbe || !p.Ours || !p.heard || outage {
+		takesProbes := m.view.mayProbe && p.Ours
+		if !takesProbes || !p.heard || outage {
 			continue
 		}
 		if p.near {

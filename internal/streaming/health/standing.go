@@ -111,7 +111,7 @@ func (m *Monitor) gatherEvidence(now time.Time) {
 func (m *Monitor) conclude() {
 	if m.view.Verdict.Of(m.local.Epoch) != nil || m.staysExcluded() || m.resignsUntold() {
 		m.returning = longest
-	} else if !m.view.Reported(m.local.Epoch) {
+	} else if m.isToldSoon() {
 		m.returning = min(m.returning, ticksPerTimeout)
 	}
 	status := m.status()
@@ -123,14 +123,23 @@ func (m *Monitor) conclude() {
 	m.out.Status = status
 }
 
+// isToldSoon reports whether the controller can tell this broker what it leads no longer. In a large cluster, reports of it
+// can last for as long as a cut between zones, and the controller elects it in that time.
+func (m *Monitor) isToldSoon() bool {
+	return !m.view.Reported(m.local.Epoch) || (m.mayDispute() && !m.missesController())
+}
+
+func (m *Monitor) missesController() bool {
+	return m.local.Untold || !m.view.Links.Hears(m.local.Controller, m.self)
+}
+
 func (m *Monitor) status() Status {
 	e := &m.evidence
 	controller := m.view.Broker(m.local.Controller)
 	verdictsCount := controller == nil || controller.Ours // Apache's controllers do not read them
 	status := Status{Standing: e.standing(m.returning > 0, verdictsCount), Contested: m.contested()}
 	// If the controller cannot reach this broker, it could replace it without telling it.
-	missesController := m.local.Untold || !m.view.Links.Hears(m.local.Controller, m.self)
-	untold := e.peers > 1 && missesController
+	untold := e.peers > 1 && m.missesController()
 	if untold || m.isSick() || m.isClogged() { // a sick broker can miss its replacement, too
 		status.Standing = max(status.Standing, cluster.Doubtful)
 	}
@@ -168,7 +177,8 @@ func (m *Monitor) roundTrip() time.Duration {
 	var farthest, slowest, next time.Duration
 	for _, p := range m.peers {
 		farthest = max(farthest, p.nearest)
-		slowest, next = max(slowest, p.usual), max(next, min(slowest, p.usual))
+		next = max(next, min(slowest, p.usual))
+		slowest = max(slowest, p.usual)
 	}
 	if len(m.peers) == 1 {
 		return slowest
