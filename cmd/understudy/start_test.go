@@ -3,14 +3,17 @@
 package main
 
 import (
+	"bufio"
 	"io"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"understudy"
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/tools/console/consoletest"
 )
@@ -104,14 +107,15 @@ func TestAContainerWithASchemaRegistry(t *testing.T) {
 	if !strings.Contains(refusal, "UNDERSTUDY_SCHEMA_REGISTRY: the brokers use ACLs") {
 		t.Error(refusal)
 	}
-	answer := sh.run("mkfifo ready; " + container + ` >ready &
-		exec 4<ready
-		until [[ $line =~ schema-registry=http://([0-9.]+):([0-9]+) ]]; do read -r line <&4 || exit 1; done
-		exec 3<>/dev/tcp/${BASH_REMATCH[1]}/${BASH_REMATCH[2]}
-		printf 'GET /subjects HTTP/1.0\r\n\r\n' >&3
-		cat <&3
-		kill $! && wait $!`)
-	if !strings.Contains(answer, "200 OK") || !strings.Contains(answer, "[]") {
-		t.Error(answer)
+	command := sh.command("exec env " + container)
+	lines, err := command.StdoutPipe()
+	must.NoError(t, err)
+	must.NoError(t, command.Start())
+	url := ""
+	for scanner := bufio.NewScanner(lines); url == "" && scanner.Scan(); {
+		_, url, _ = strings.Cut(scanner.Text(), "schema-registry=")
 	}
+	consoletest.NewReader(t, url, nil).Sees("/schemas/types", "AVRO")
+	must.NoError(t, command.Process.Signal(syscall.SIGTERM))
+	must.NoError(t, command.Wait())
 }

@@ -212,8 +212,8 @@ func (w *ward) throttle() {
 	for _, b := range w.brokers {
 		var again func()
 		again = func() {
-			if periods := []time.Duration{0, 0, 0, 1, 1, 1, 1, 1, 1, 2}[w.Rand.IntN(10)]; periods > 0 { // after an overrun, it has debts
-				b.stall(periods*period - 3*time.Millisecond)
+			if periods := []int{0, 0, 0, 1, 1, 1, 1, 1, 1, 2}[w.Rand.IntN(10)]; periods > 0 { // after an overrun, it has debts
+				b.stall(time.Duration(periods)*period - 3*time.Millisecond)
 			}
 			w.After(period, again)
 		}
