@@ -153,12 +153,14 @@ func (h *history) replacedAt(f Fault) time.Duration {
 	return soon + h.Session
 }
 
-// behindSince returns from when a replica may lack records at a moment: the moment itself, if nothing has hindered it.
-func (h *history) behindSince(replica int, at time.Duration) time.Duration {
+// behindSince returns from when a replica may lack a leader's records at a moment: the moment itself, if nothing has
+// hindered it.
+func (h *history) behindSince(replica, leader int, at time.Duration) time.Duration {
 	since := at
 	for _, f := range slices.Backward(h.faults) {
+		hinders := f.concerns(replica) || (f.Kind == Sick && f.concerns(leader))
 		switch {
-		case (!f.concerns(replica) && f.Kind != Sick) || since <= f.From || f.To+h.CatchUp <= since:
+		case !hinders || since <= f.From || f.To+h.CatchUp <= since:
 		case f.Kind.staysInSync():
 			since = max(f.From, since-h.LagMax)
 		default:
@@ -177,7 +179,7 @@ func (h *history) uncopiedLosses() (losses Losses) {
 			}
 			switch f.Kind { // the leader can be replaced for these at any time
 			case Cut:
-				losses = append(losses, Loss{Span{f.From, f.To + Failover}, leader, LastMoments, lastMoments})
+				losses = append(losses, Loss{Span{f.From, f.To + Failover}, leader, h.lagBeyond(f), lastMoments})
 			case Sick: // on its link, one follower can fall behind the other until the controller learns of that
 				losses = append(losses, Loss{Span{f.From - AheadAfter, f.To + Failover}, leader, Failover, lastMoments})
 			}
@@ -186,12 +188,21 @@ func (h *history) uncopiedLosses() (losses Losses) {
 	return losses
 }
 
+// lagBeyond returns how much a leader can lose if a cut replaces it. The controller prefers a follower that is linked with the
+// leader. A sick one can seem cut off, too, and the new leader can then lag behind it until the leader has reported that.
+func (h *history) lagBeyond(cut Fault) time.Duration {
+	if h.any(func(f Fault) bool { return f.Kind == Sick && f.Overlaps(cut.Span) }) {
+		return Failover
+	}
+	return LastMoments
+}
+
 // uncopied returns the time whose records the next leader may lack, if a fault strikes the leader. Without a sentence
 // there is none.
 func (h *history) uncopied(f Fault, leader int) (Span, Sentence) {
 	var behind, electable []time.Duration // of the followers; of those that Kafka could elect
 	for _, b := range h.otherReplicas(leader) {
-		since := h.behindSince(b, f.From)
+		since := h.behindSince(b, leader, f.From)
 		behind = append(behind, since)
 		if !h.any(func(e Fault) bool { return e.Broker == b && e.Has(f.From) && h.replacedAt(e) <= f.From }) {
 			electable = append(electable, since)

@@ -194,8 +194,8 @@ func (h *history) mayBeAhead(f Fault) bool {
 	if h.any(func(e Fault) bool { return e != f && e.Kind != Lag && e.concerns(h.Replicas[0]) && e.From <= f.From }) {
 		leaders = h.Replicas
 	}
-	keepsUp := func(b int) bool { return h.behindSince(b, f.From) > f.From-AheadAfter }
 	return h.Acks1 && slices.ContainsFunc(leaders, func(leader int) bool {
+		keepsUp := func(b int) bool { return h.behindSince(b, leader, f.From) > f.From-AheadAfter }
 		return f.concerns(leader) && !slices.ContainsFunc(h.otherReplicas(leader), keepsUp)
 	})
 }
