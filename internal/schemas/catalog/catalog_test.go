@@ -111,10 +111,10 @@ func TestRecordsHaveConfluentsFormat(t *testing.T) {
 {"keytype":"MODE","subject":"S","magic":0} {"subject":"S","mode":"IMPORT"}
 {"keytype":"SCHEMA","subject":":.c:<S>","version":1,"magic":1} {"subject":":.c:<S>","version":1,"id":1,"schemaType":"AVRO","schema":"\"int\"","deleted":true}
 {"keytype":"DELETE_SUBJECT","subject":"S","magic":0} {"subject":"S","version":1}
-{"keytype":"CONFIG","subject":"S","magic":0}
-{"keytype":"MODE","subject":"S","magic":0}
 {"keytype":"NOOP","magic":0,"highestIdOf":"."} {"id":1}
-{"keytype":"SCHEMA","subject":"S","version":1,"magic":1}`)
+{"keytype":"SCHEMA","subject":"S","version":1,"magic":1}
+{"keytype":"CONFIG","subject":"S","magic":0}
+{"keytype":"MODE","subject":"S","magic":0}`)
 }
 
 func TestTombstonesHaveEachSpellingOfAKey(t *testing.T) {

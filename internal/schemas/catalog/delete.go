@@ -18,7 +18,7 @@ func (c *Catalog) DeleteSubject(subject string, permanent bool) ([]int32, []Reco
 	}
 	// The record names the highest of all versions, because compaction lets it replace the one of an earlier deletion.
 	record := put(key{Type: deleteSubjectKey, Subject: subject}, smallValue{Subject: subject, Version: all[len(all)-1].number})
-	return numbers(live), append([]Record{record}, c.forget(subject)...), c.checkDeletion(live, false)
+	return numbers(live), []Record{record}, c.checkDeletion(live, false)
 }
 
 // DeleteVersion deletes one version, and returns its number. A permanent deletion must follow a soft one.
@@ -35,11 +35,7 @@ func (c *Catalog) DeleteVersion(subject string, number int32, permanent bool) (i
 	case v.deleted:
 		return 0, nil, Errorf(VersionDeleted, "Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", subject, v.number)
 	}
-	records := []Record{v.record(true)}
-	if len(c.versions(subject, false)) == 1 {
-		records = append(records, c.forget(subject)...)
-	}
-	return v.number, records, c.checkDeletion([]*version{v}, false)
+	return v.number, []Record{v.record(true)}, c.checkDeletion([]*version{v}, false)
 }
 
 // erase deletes versions of one subject permanently.
@@ -48,10 +44,13 @@ func (c *Catalog) erase(versions []*version) ([]Record, error) {
 	for _, v := range versions {
 		records = append(records, c.tombstones(v.key())...)
 	}
+	if subject := versions[0].subject; len(versions) == len(c.subjects[subject]) {
+		records = append(records, c.forget(subject)...)
+	}
 	return records, c.checkDeletion(versions, true)
 }
 
-// forget deletes the settings and the mode of a subject that loses its last version.
+// forget deletes the settings and the mode of a subject that loses its last version permanently.
 func (c *Catalog) forget(subject string) (records []Record) {
 	if _, found := c.settings[subject]; found {
 		records = c.tombstones(key{Type: configKey, Subject: subject})
