@@ -110,7 +110,8 @@ func (c *Catalog) evolved(n *candidate, request Request, live []*version) (*vers
 	return &version{place: at, schema: &schema{schemaID: schemaID{context, c.highest[context] + 1}, Content: n.Content, guid: id}}, nil
 }
 
-// imported returns a version with the id of the request. The text stays as it is, because the GUID depends on it.
+// imported returns a version with the id of the request. The id may have the text as it was sent, from a registry that
+// prints schemas differently.
 func (c *Catalog) imported(n *candidate, request Request) (v *version, err error) {
 	if request.ID < 1 {
 		return nil, Errorf(NotPermitted, "Subject '%s' is in import mode, so the request must name an id.", n.subject)
@@ -121,14 +122,12 @@ func (c *Catalog) imported(n *candidate, request Request) (v *version, err error
 			return nil, err
 		}
 	}
-	id, printed := schemaID{contextOf(n.subject), request.ID}, n.Content
-	if !request.Normalize && strings.ContainsAny(n.sent, `{";`) { // otherwise it is a descriptor in base64
-		n.Text = n.sent
-	}
+	id, sent := schemaID{contextOf(n.subject), request.ID}, n.Content
+	sent.Text = n.sent
 	s := c.ids[id]
 	if s == nil {
 		s = &schema{schemaID: id, Content: n.Content, guid: n.guid()}
-	} else if !s.equal(&n.Content) && !s.equal(&printed) {
+	} else if !s.equal(&n.Content) && !s.equal(&sent) {
 		return nil, Errorf(NotPermitted, "Overwrite new schema with id %d is not permitted: the id names another schema.", id.id)
 	}
 	if old := c.at(at); old != nil && old.schema != s {
