@@ -2,6 +2,7 @@ package rest
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"slices"
 
@@ -100,6 +101,9 @@ func check(c *catalog.Catalog, q *request) (any, error) {
 		return nil, err
 	}
 	reasons, err := c.Check(q.subject(c), number, schema)
+	if refusal := new(catalog.Error); q.flag("verbose") && errors.As(err, &refusal) && refusal.Code == catalog.InvalidSchema {
+		reasons, err = []string{refusal.Message}, nil // as in Confluent's server
+	}
 	answer := map[string]any{"is_compatible": len(reasons) == 0}
 	if q.flag("verbose") {
 		answer["messages"] = append([]string{}, reasons...)
