@@ -23,7 +23,7 @@ func (c *Catalog) DeleteSubject(subject string, permanent bool) ([]int32, []Reco
 
 // DeleteVersion deletes one version, and returns its number. A permanent deletion must follow a soft one.
 func (c *Catalog) DeleteVersion(subject string, number int32, permanent bool) (int32, []Record, error) {
-	v, err := c.find(subject, number, permanent || number != Latest)
+	v, err := c.find(subject, number, true)
 	switch {
 	case err != nil:
 		return 0, nil, err

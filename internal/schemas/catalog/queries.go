@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Latest is the number that represents the highest version of a subject.
+// Latest is the number that represents the highest version of a subject that is not deleted.
 const Latest = -1
 
 // Version is a version of a subject, as clients get it. Its slices and maps are shared, and must not be changed.
@@ -80,11 +80,11 @@ func (c *Catalog) find(subject string, number int32, deleted bool) (*version, er
 	if v := c.at(place{subject, number}); v != nil && (deleted || !v.deleted) {
 		return v, nil
 	}
-	switch versions := c.versions(subject, deleted); {
-	case len(versions) == 0:
+	switch live := c.versions(subject, false); {
+	case len(c.versions(subject, deleted)) == 0:
 		return nil, noSubject(subject)
-	case number == Latest:
-		return versions[len(versions)-1], nil
+	case number == Latest && len(live) > 0:
+		return live[len(live)-1], nil
 	}
 	return nil, noVersion(number)
 }
