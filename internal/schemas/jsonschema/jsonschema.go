@@ -64,10 +64,14 @@ func (s *schema) Text() string { return s.text() }
 // Normalized also sorts the keys of all objects.
 func (s *schema) Normalized() string { return s.normalized() }
 
-// Equivalent ignores the order of keys and of references.
+// Equivalent ignores the order of references. That of keys counts, as in Confluent's server.
 func (s *schema) Equivalent(other format.Schema) bool {
 	o, isJSON := other.(*schema)
-	return isJSON && s.normalized() == o.normalized() && len(s.references) == len(o.references) &&
+	return isJSON && s.text() == o.text() && s.sameButForOrder(o)
+}
+
+func (s *schema) sameButForOrder(o *schema) bool {
+	return s.normalized() == o.normalized() && len(s.references) == len(o.references) &&
 		!slices.ContainsFunc(s.references, func(one format.Source) bool { return !slices.Contains(o.references, one) })
 }
 
@@ -76,7 +80,7 @@ func (s *schema) CannotRead(writer format.Schema) []string {
 	if !isJSON {
 		return []string{"the writer's schema is no JSON Schema"}
 	}
-	if s.Equivalent(w) {
+	if s.sameButForOrder(w) {
 		return nil
 	}
 	return s.cannotRead(w, false)

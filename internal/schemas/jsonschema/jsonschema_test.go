@@ -266,7 +266,7 @@ func checkTexts(t *testing.T, text, other string) {
 	must.NoError(t, err)
 	normal, err := Parse(s.Normalized(), nil, false)
 	must.NoError(t, err)
-	if again.Text() != s.Text() || normal.Text() != s.Normalized() || !again.Equivalent(normal) {
+	if again.Text() != s.Text() || normal.Text() != s.Normalized() || !again.(*schema).sameButForOrder(normal.(*schema)) {
 		t.Errorf("%s\nis printed as %s\nand then as   %s", text, s.Text(), again.Text())
 	}
 	if o, err := Parse(other, nil, false); err == nil {
