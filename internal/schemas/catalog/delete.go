@@ -85,8 +85,6 @@ func (c *Catalog) DeleteContext(context string) ([]Record, error) {
 		return nil, Errorf(NotPermitted, "The default context cannot be deleted.")
 	case len(c.subjectsIn(scope)) > 0:
 		return nil, Errorf(ContextNotEmpty, "The context '%s' is not empty.", contextOf(scope))
-	case !c.contexts[contextOf(scope)]:
-		return nil, nil
 	}
 	return c.tombstones(key{Type: contextKey, Tenant: tenant, Context: contextOf(scope)}), c.checkWritable(scope)
 }

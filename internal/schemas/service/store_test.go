@@ -254,6 +254,7 @@ func TestReadsContinueWithoutBrokers(t *testing.T) {
 	go func() { unknown <- reader.call("GET", "/schemas/ids/2", "") }()
 	written := started.registerLater("s", "c")
 	reader.expect("GET", "/schemas/ids/1", "", `"id":1`)
+	reader.register("s", "a", 1)
 	must.NoError(t, s.StartBroker(t.Context(), 1))
 	if a, b := <-unknown, <-written; a.fields.ID != 2 || b.fields.ID != 3 {
 		t.Errorf("%s\n%s", a.body, b.body)

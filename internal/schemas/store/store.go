@@ -157,25 +157,33 @@ func (s *Store) Sync(ctx context.Context) error {
 // Read calls a function with the current catalog. While the brokers are away, it uses the last one. But that cannot show
 // that something does not exist, so after an error Read waits for them, and calls the function again.
 func (s *Store) Read(ctx context.Context, read func(*catalog.Catalog) error) error {
-	use := func() error {
+	var err error
+	failure := s.consult(ctx, func() bool {
 		v := s.view.Load()
 		v.RLock()
 		defer v.RUnlock()
-		return read(v.catalog)
-	}
+		err = read(v.catalog)
+		return err == nil
+	})
+	return cmp.Or(failure, err)
+}
+
+// consult calls a function when the view is current, or when the brokers are away. In the latter case, unless the function
+// has found its answer, consult waits for them and calls it again.
+func (s *Store) consult(ctx context.Context, find func() (found bool)) error {
 	if s.view.Load() != nil {
 		failingFor, _ := s.outage()
 		brief, cancel := context.WithTimeout(ctx, readPatience-failingFor)
 		defer cancel()
-		current := s.Sync(brief) == nil
-		if err := use(); err == nil || current {
-			return err
+		if current := s.Sync(brief) == nil; find() || current {
+			return nil
 		}
 	}
 	if err := s.Sync(ctx); err != nil {
 		return err
 	}
-	return use()
+	find()
+	return nil
 }
 
 func (s *Store) timedOut(cause error) error {

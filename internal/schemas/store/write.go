@@ -16,6 +16,7 @@ import (
 )
 
 // Decision returns the records for a request. It may be called several times; the last call counts.
+// Without records and without an error, its answer may come from an outdated catalog, as that of a read.
 type Decision func(*catalog.Catalog) ([]catalog.Record, error)
 
 // writer is the state of the writes of one instance.
@@ -37,12 +38,14 @@ var errOvertaken = errors.New("other writes have come first")
 // Write stores the records of a decision directly after those that the decision has seen, and returns when the catalog has
 // them. After StoreTimedOut, they may still be stored, but only if they are still right.
 func (s *Store) Write(ctx context.Context, decide Decision) error {
-	if err := s.Sync(ctx); err != nil {
-		return err
-	}
-	// Most registrations find their schema. They need not wait for the writer.
-	p, err := s.plan(decide, nil)
-	if err != nil || len(p.records) == 0 {
+	// Most registrations find their schema. Like reads, they wait neither for the writer nor for brokers that are away.
+	var p plan
+	var err error
+	failure := s.consult(ctx, func() bool {
+		p, err = s.plan(decide, nil)
+		return err == nil && len(p.records) == 0
+	})
+	if err = cmp.Or(failure, err); err != nil || len(p.records) == 0 {
 		return err
 	}
 	select {
