@@ -300,6 +300,13 @@ func TestWrongTopicsAreRefused(t *testing.T) {
 		}
 		return nil
 	})
+	harness.ConfigureTopics(t, s.admin, map[string]string{"cleanup.policy": "delete"}, service.DefaultTopic)
+	harness.Until(t, "a refusal after an earlier write", func() error {
+		if a := i.call("PUT", "/config", `{"compatibility":"FULL"}`); !strings.Contains(a.body, "cleanup.policy") {
+			return errors.New(a.body)
+		}
+		return nil
+	})
 
 	must.NoError(t, s.CreateTopic(t.Context(), understudy.Topic{Name: "two", Partitions: 2}))
 	config := s.config()

@@ -35,7 +35,7 @@ func (s *Store) createTopic(ctx context.Context) error {
 	}
 	request := kmsg.NewPtrCreateTopicsRequest()
 	request.Topics, request.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{topic}, int32(answerWait.Milliseconds())
-	response, err := ask[*kmsg.CreateTopicsResponse](ctx, &s.writer.link, cluster.ControllerID, request)
+	response, err := ask[*kmsg.CreateTopicsResponse](ctx, &s.writer, cluster.ControllerID, request)
 	if err != nil {
 		return err
 	}
@@ -53,13 +53,10 @@ func (s *Store) createTopic(ctx context.Context) error {
 
 // checkSettings refuses a topic that deletes old records. A producer's first record creates such a topic.
 func (s *Store) checkSettings(ctx context.Context, at location) error {
-	if s.writer.checked == at {
-		return nil
-	}
 	const policy = "cleanup.policy"
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: s.Topic, ConfigNames: []string{policy}}}
-	response, err := ask[*kmsg.DescribeConfigsResponse](ctx, &s.writer.link, at.leader, request)
+	response, err := ask[*kmsg.DescribeConfigsResponse](ctx, &s.writer, at.leader, request)
 	if err != nil {
 		return err
 	}
@@ -73,7 +70,6 @@ func (s *Store) checkSettings(ctx context.Context, at location) error {
 	if !slices.ContainsFunc(topic.Configs, compacted) {
 		return finalf("it would lose old schemas; set its %s to compact", policy)
 	}
-	s.writer.checked = at
 	return nil
 }
 
@@ -99,7 +95,7 @@ func (s *Store) checkOtherRegistries(ctx context.Context, broker int32) error {
 func (s *Store) describeGroup(ctx context.Context, broker int32) (group kmsg.DescribeGroupsResponseGroup, err error) {
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.CoordinatorKey, find.CoordinatorKeys = s.Group, []string{s.Group} // before and since version 4
-	found, err := ask[*kmsg.FindCoordinatorResponse](ctx, &s.writer.link, broker, find)
+	found, err := ask[*kmsg.FindCoordinatorResponse](ctx, &s.writer, broker, find)
 	if err != nil {
 		return group, err
 	}
@@ -111,7 +107,7 @@ func (s *Store) describeGroup(ctx context.Context, broker int32) (group kmsg.Des
 	}
 	request := kmsg.NewPtrDescribeGroupsRequest()
 	request.Groups = []string{s.Group}
-	response, err := ask[*kmsg.DescribeGroupsResponse](ctx, &s.writer.link, found.NodeID, request)
+	response, err := ask[*kmsg.DescribeGroupsResponse](ctx, &s.writer, found.NodeID, request)
 	if err != nil {
 		return group, err
 	}

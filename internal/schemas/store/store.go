@@ -47,7 +47,7 @@ type Store struct {
 	}
 
 	turn    chan struct{} // holds the one writer
-	writer  writer        // belongs to the holder of turn
+	writer  link          // belongs to the holder of turn
 	pending atomic.Pointer[attempt]
 }
 

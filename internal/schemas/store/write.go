@@ -19,13 +19,6 @@ import (
 // Without records and without an error, its answer may come from an outdated catalog, as that of a read.
 type Decision func(*catalog.Catalog) ([]catalog.Record, error)
 
-// writer is the state of the writes of one instance.
-type writer struct {
-	link
-	// checked is the topic whose settings are known to be right.
-	checked location
-}
-
 // attempt is a batch that may be on its way. Attempts of a write at the same offset have the same records.
 type attempt struct {
 	write  string
@@ -138,7 +131,7 @@ func (s *Store) execute(ctx context.Context, p plan, write string) error {
 func (s *Store) claim(ctx context.Context, at position) error {
 	request := kmsg.NewPtrInitProducerIDRequest()
 	request.TransactionTimeoutMillis = -1
-	response, err := ask[*kmsg.InitProducerIDResponse](ctx, &s.writer.link, at.leader, request)
+	response, err := ask[*kmsg.InitProducerIDResponse](ctx, &s.writer, at.leader, request)
 	if err != nil {
 		return err
 	}
@@ -163,7 +156,7 @@ func (s *Store) produce(ctx context.Context, at position, records []catalog.Reco
 	request := kmsg.NewPtrProduceRequest()
 	request.Acks, request.TimeoutMillis = -1, int32(answerWait.Milliseconds())
 	request.Topics = []kmsg.ProduceRequestTopic{{Topic: s.Topic, TopicID: at.topicID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
-	response, err := ask[*kmsg.ProduceResponse](ctx, &s.writer.link, at.leader, request)
+	response, err := ask[*kmsg.ProduceResponse](ctx, &s.writer, at.leader, request)
 	if err != nil {
 		return err
 	}
