@@ -129,15 +129,19 @@ func (c *Catalog) ReferencedBy(subject string, number int32) ([]int32, error) {
 }
 
 // schemaOf looks in the subject's context. Consumers often name no context, so an id that the default one lacks is
-// also searched in the subjects of that name in the others.
+// also searched in the subjects of that name in the others. As in Confluent's server, a subject must have the id, except
+// in the default context.
 func (c *Catalog) schemaOf(id int32, subject string) (*schema, error) {
-	if s := c.ids[schemaID{contextOf(subject), id}]; s != nil {
+	context, name := split(subject)
+	inSubject := func(s *schema) bool {
+		return slices.ContainsFunc(s.versions, func(v *version) bool { return v.subject == join(s.context, name) })
+	}
+	if s := c.ids[schemaID{context, id}]; s != nil && (context == defaultContext || name == "" || inSubject(s)) {
 		return s, nil
 	}
-	if subject != "" && contextOf(subject) == defaultContext {
-		for _, context := range sortedKeys(c.highest) {
-			s := c.ids[schemaID{context, id}]
-			if s != nil && slices.ContainsFunc(s.versions, func(v *version) bool { return v.subject == join(context, subject) }) {
+	if name != "" && context == defaultContext {
+		for _, other := range sortedKeys(c.highest) {
+			if s := c.ids[schemaID{other, id}]; s != nil && inSubject(s) {
 				return s, nil
 			}
 		}
