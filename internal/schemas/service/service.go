@@ -41,7 +41,7 @@ type Config struct {
 	Listener net.Listener // replaces Address; the Service closes it, also if Start fails
 	Client   []kgo.Opt    // the brokers, the dialer and the login
 	Topic    string       // "": DefaultTopic
-	Group    string       // in which other registries on the topic elect their leader; "": DefaultGroup
+	Group    string       // in which other registries on the topic elect their leader; "": the registry looks for it
 
 	TLS       *keystore.TLS     // with it, the port speaks only HTTPS
 	Passwords map[string]string // by user, for HTTP's basic authentication; empty: no login
@@ -102,8 +102,12 @@ func Start(config Config) (_ *Service, err error) {
 		return nil, err
 	}
 	s.url = scheme + "://" + reachable(address).String()
+	topic, group := cmp.Or(config.Topic, DefaultTopic), config.Group
+	if group == "" && topic == DefaultTopic {
+		group = DefaultGroup
+	}
 	s.store = store.Open(store.Config{
-		Client: s.client, Topic: cmp.Or(config.Topic, DefaultTopic), Group: cmp.Or(config.Group, DefaultGroup), Logger: logger,
+		Client: s.client, Topic: topic, Group: group, SearchGroups: config.Group == "", Logger: logger,
 		Empty: catalog.New(map[string]format.Parser{"AVRO": avro.Parse, "JSON": jsonschema.Parse, "PROTOBUF": protobuf.Parse}),
 	})
 	s.server = &http.Server{

@@ -314,21 +314,62 @@ func TestWrongTopicsAreRefused(t *testing.T) {
 	start(t, config).expect("GET", "/subjects", "", "it has 2 partitions")
 }
 
-func TestTakingOverFromAnotherRegistry(t *testing.T) {
-	t.Parallel()
-	s := newStage(t, understudy.Config{Properties: map[string]string{"offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0"}})
-	s.createTopic(1, compacted)
+var quickGroups = map[string]string{"offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0"}
+
+// otherRegistry joins a group as Confluent's server does.
+func (s *stage) otherRegistry(group string) (stop func()) {
 	join := kmsg.NewPtrJoinGroupRequest()
-	join.Group, join.ProtocolType, join.SessionTimeoutMillis, join.RebalanceTimeoutMillis = service.DefaultGroup, "sr", 300_000, 300_000
+	join.Group, join.ProtocolType, join.SessionTimeoutMillis, join.RebalanceTimeoutMillis = group, "sr", 300_000, 300_000
 	join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "v0", Metadata: []byte(`{"host":"other","port":8081}`)}}
-	harness.Until(t, "the other registry joins", func() error {
-		joined, err := join.RequestWith(t.Context(), s.client)
+	harness.Until(s.t, "the other registry joins", func() error {
+		joined, err := join.RequestWith(s.t.Context(), s.client)
 		if err != nil || joined.ErrorCode == 0 {
 			return err
 		}
 		join.MemberID = joined.MemberID
 		return fmt.Errorf("error %d", joined.ErrorCode)
 	})
+	return func() {
+		leave := kmsg.NewPtrLeaveGroupRequest()
+		leave.Group, leave.Members = group, []kmsg.LeaveGroupRequestMember{{MemberID: join.MemberID}}
+		_, err := leave.RequestWith(s.t.Context(), s.client)
+		must.NoError(s.t, err)
+	}
+}
+
+func TestARegistryInAnUnknownGroup(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, understudy.Config{Brokers: 2, Properties: quickGroups})
+	elected := func() { s.produce(`{"keytype":"NOOP","magic":0}`, "") }
+	stop, i := s.otherRegistry("unknown"), s.start()
+	i.register("s", "a", 1) // so far, it uses another topic
+	elected()
+	for _, refusing := range []*instance{i, s.start()} {
+		refusing.expect("POST", "/subjects/s/versions", bodyOf("b"), "runs at 127.0.0.1, as a member of the group unknown.")
+	}
+	stop()
+	i.register("s", "b", 2)
+
+	s.otherRegistry("elsewhere")
+	s.start().register("s", "c", 3)
+	elected()
+	i.expect("POST", "/subjects/s/versions", bodyOf("d"), "--group")
+	config := s.config()
+	config.Group = "unknown"
+	start(t, config).register("s", "d", 4)
+
+	s.otherRegistry(service.DefaultGroup)
+	i.expect("POST", "/subjects/s/versions", bodyOf("e"), "the group schema-registry.")
+	config = s.config()
+	config.Topic = "own"
+	start(t, config).register("s", "a", 1)
+}
+
+func TestTakingOverFromAnotherRegistry(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, understudy.Config{Properties: quickGroups})
+	s.createTopic(1, compacted)
+	stop := s.otherRegistry(service.DefaultGroup)
 	i := s.start()
 	i.expect("GET", "/subjects", "", "[]")
 	s.produce(`{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}`, fmt.Sprintf(`{"subject":"s","version":1,"id":41,"schema":%q}`, schemaOf("a")))
@@ -339,10 +380,7 @@ func TestTakingOverFromAnotherRegistry(t *testing.T) {
 	i.expect("POST", "/subjects/s/versions", bodyOf("b"), `"error_code":50001,"message":"Another registry runs`)
 	i.expect("DELETE", "/subjects/s", "", `"error_code":50001,`)
 
-	leave := kmsg.NewPtrLeaveGroupRequest()
-	leave.Group, leave.Members = join.Group, []kmsg.LeaveGroupRequestMember{{MemberID: join.MemberID}}
-	_, err := leave.RequestWith(t.Context(), s.client)
-	must.NoError(t, err)
+	stop()
 	i.register("s", "b", 42)
 	if claims := s.countRecords("producerId"); claims != 2 {
 		t.Errorf("%d claims", claims)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -74,27 +75,65 @@ func (s *Store) checkSettings(ctx context.Context, at location) error {
 }
 
 // checkOtherRegistries refuses a write while the group of Confluent's server or Karapace has members.
-func (s *Store) checkOtherRegistries(ctx context.Context, broker int32) error {
+//
+// A group does not show which topic its registry uses. But Confluent's server writes a NOOP when it becomes the leader.
+// So an unknown group counts only while the topic ends with another writer's record.
+func (s *Store) checkOtherRegistries(ctx context.Context, at position) error {
 	// Without this topic there is no group. Asking for a coordinator would create it, which is slow, and which fails
 	// on a single broker with Apache's defaults. A user who may not see the topic has to ask.
-	offsets, err := s.writer.describe(ctx, broker, offsetsTopic)
+	offsets, err := s.writer.describe(ctx, at.leader, offsetsTopic)
 	if (err != nil || offsets == nil) && !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return err
 	}
-	group, err := s.describeGroup(ctx, broker)
-	if err != nil {
-		return fmt.Errorf("look for other registries in the group %s: %w", s.Group, err)
+	var names []string
+	if s.SearchGroups && at.next > at.ownEnd {
+		if names, err = s.electionGroups(ctx, at.leader); err != nil {
+			return fmt.Errorf("look for the groups of other registries: %w", err)
+		}
 	}
-	if group.ProtocolType == electionProtocol && len(group.Members) > 0 {
-		return catalog.Errorf(catalog.StoreFailed, "Another registry runs at %s, as a member of the group %s. This one only reads until that has stopped.",
-			group.Members[0].ClientHost, s.Group)
+	if s.Group != "" && !slices.Contains(names, s.Group) {
+		names = append(names, s.Group)
+	}
+	for _, name := range names {
+		group, err := s.describeGroup(ctx, at.leader, name)
+		if err != nil {
+			return fmt.Errorf("look for other registries in the group %s: %w", name, err)
+		}
+		if group.ProtocolType == electionProtocol && len(group.Members) > 0 {
+			return catalog.Errorf(catalog.StoreFailed, "Another registry runs at %s, as a member of the group %s. This one only reads until that has stopped. "+
+				"If that one does not use the topic %s, run understudy registry with another --group.",
+				strings.TrimPrefix(group.Members[0].ClientHost, "/"), name, s.Topic)
+		}
 	}
 	return nil
 }
 
-func (s *Store) describeGroup(ctx context.Context, broker int32) (group kmsg.DescribeGroupsResponseGroup, err error) {
+// electionGroups returns the groups of other registries. The brokers leave out those that the user may not describe.
+func (s *Store) electionGroups(ctx context.Context, broker int32) (names []string, err error) {
+	cluster, _, err := s.writer.metadata(ctx, broker, s.Topic)
+	if err != nil {
+		return nil, err
+	}
+	for _, coordinator := range cluster.Brokers {
+		response, err := ask[*kmsg.ListGroupsResponse](ctx, &s.writer, coordinator.NodeID, kmsg.NewPtrListGroupsRequest())
+		if err != nil {
+			return nil, err
+		}
+		if err := refusal(response.ErrorCode, nil); err != nil {
+			return nil, err
+		}
+		for _, group := range response.Groups {
+			if group.ProtocolType == electionProtocol {
+				names = append(names, group.Group)
+			}
+		}
+	}
+	return names, nil
+}
+
+func (s *Store) describeGroup(ctx context.Context, broker int32, name string) (group kmsg.DescribeGroupsResponseGroup, err error) {
 	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.CoordinatorKey, find.CoordinatorKeys = s.Group, []string{s.Group} // before and since version 4
+	find.CoordinatorKey, find.CoordinatorKeys = name, []string{name} // before and since version 4
 	found, err := ask[*kmsg.FindCoordinatorResponse](ctx, &s.writer, broker, find)
 	if err != nil {
 		return group, err
@@ -106,7 +145,7 @@ func (s *Store) describeGroup(ctx context.Context, broker int32) (group kmsg.Des
 		return group, err
 	}
 	request := kmsg.NewPtrDescribeGroupsRequest()
-	request.Groups = []string{s.Group}
+	request.Groups = []string{name}
 	response, err := ask[*kmsg.DescribeGroupsResponse](ctx, &s.writer, found.NodeID, request)
 	if err != nil {
 		return group, err

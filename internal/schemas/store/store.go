@@ -26,9 +26,11 @@ const (
 type Config struct {
 	Client *kgo.Client // the caller closes it after the store
 	Topic  string
-	Group  string           // of other registries on the topic
 	Empty  *catalog.Catalog // has the formats
 	Logger *slog.Logger
+
+	Group        string // of other registries on the topic; "": none is known
+	SearchGroups bool   // they may have another one
 }
 
 // Store is safe for concurrent use.

@@ -30,6 +30,7 @@ type view struct {
 type position struct {
 	location
 	next     int64 // offset; -1 before the pass begins
+	ownEnd   int64 // the offset after our last record whose writer had read all records of other registries
 	producer int64 // of the first claim; -1: there is none
 	sequence int32 // the producer's next
 }
@@ -128,6 +129,9 @@ func (r *reader) applyRecord(one *kgo.Record) error {
 		v.producer = one.ProducerID
 	}
 	expected, write, ours := readHeader(one)
+	if ours && (expected == one.Offset || v.ownEnd == one.Offset) {
+		v.ownEnd = one.Offset + 1
+	}
 	if pending := r.pending.Load(); ours && pending != nil && expected == one.Offset && string(write) == pending.write && one.Offset == pending.offset {
 		pending.stored.Store(true)
 	}

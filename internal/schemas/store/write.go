@@ -111,7 +111,7 @@ func (s *Store) execute(ctx context.Context, p plan, write string) error {
 	if err := s.checkSettings(ctx, p.location); err != nil {
 		return err
 	}
-	if err := s.checkOtherRegistries(ctx, p.leader); err != nil {
+	if err := s.checkOtherRegistries(ctx, p.position); err != nil {
 		return err
 	}
 	switch {

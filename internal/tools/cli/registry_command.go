@@ -57,7 +57,7 @@ If the client properties have a login or a certificate, the registry needs --pas
 	flags := cmd.Flags()
 	flags.StringVar(&config.Address, "listen", service.DefaultAddress, "the address of the registry; port 0 takes a free one")
 	flags.StringVar(&config.Topic, "topic", service.DefaultTopic, "the topic with the schemas")
-	flags.StringVar(&config.Group, "group", service.DefaultGroup, "the group of Confluent's server or Karapace; while it has members, the registry only reads")
+	flags.StringVar(&config.Group, "group", "", "the group of Confluent's server or Karapace on the topic; by default, the registry looks for it")
 	flags.StringVar(&passwords, "passwords", "", "a file with lines of the form USER=PASSWORD; every request then needs one of these logins")
 	flags.StringVar(&keys.KeyPath, "keystore", "", "a file with the key and the certificate for HTTPS: PEM, PKCS#12 or JKS")
 	flags.StringVar(&keys.KeyPasswordPath, "keystore-password-file", "", "a file with the password of the key store")
