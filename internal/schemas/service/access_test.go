@@ -3,6 +3,7 @@ package service_test
 import (
 	"crypto/tls"
 	"errors"
+	"log/slog"
 	"net"
 	"net/http"
 	"path/filepath"
@@ -133,4 +134,40 @@ func TestTheRightsThatARegistryNeeds(t *testing.T) {
 	await("GROUP_AUTHORIZATION_FAILED")
 	allow(kadm.NewACLs().Groups(service.DefaultGroup).Operations(kadm.OpDescribe))
 	await(`"id":1,`)
+}
+
+func TestAStartWarnsIfWritesWouldBeRefused(t *testing.T) {
+	s := newStage(t, understudy.Config{
+		Listeners: []understudy.Listener{{Protocol: "SASL_PLAINTEXT"}}, Users: map[string]string{"registry": "secret"},
+		Properties: map[string]string{"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "offsets.topic.num.partitions": "1"},
+	})
+	s.createTopic(1, nil)
+	var log strings.Builder // only Ready logs
+	config := s.config()
+	config.Client = []kgo.Opt{kgo.SeedBrokers(s.Kafka()...), kgo.SASL(plain.Auth{User: "registry", Pass: "secret"}.AsMechanism())}
+	config.Passwords, config.Logger = map[string]string{"ann": "secret"}, slog.New(slog.NewTextHandler(&log, nil))
+	i := start(t, config)
+	allow := func(acls *kadm.ACLBuilder) {
+		_, err := s.admin.CreateACLs(t.Context(), acls.Allow("User:registry").ResourcePatternType(kadm.ACLPatternLiteral))
+		must.NoError(t, err)
+	}
+	await := func(want string) {
+		harness.Until(t, "the warning "+want, func() error {
+			log.Reset()
+			if err := i.Ready(t.Context()); err != nil || !strings.Contains(log.String(), want) || want == "" && log.Len() > 0 {
+				return errors.Join(err, errors.New(log.String()))
+			}
+			return nil
+		})
+	}
+	allow(kadm.NewACLs().Topics(service.DefaultTopic).Operations(kadm.OpRead))
+	await("the right Write")
+	allow(kadm.NewACLs().Topics(service.DefaultTopic).Operations(kadm.OpWrite))
+	await("read its settings")
+	allow(kadm.NewACLs().Topics(service.DefaultTopic).Operations(kadm.OpDescribeConfigs))
+	await("cleanup.policy")
+	harness.ConfigureTopics(t, s.admin, compacted, service.DefaultTopic)
+	await("GROUP_AUTHORIZATION_FAILED")
+	allow(kadm.NewACLs().Groups(service.DefaultGroup).Operations(kadm.OpDescribe))
+	await("")
 }

@@ -135,8 +135,17 @@ func reachable(address netip.AddrPort) netip.AddrPort {
 // 0.0.0.0 or [::].
 func (s *Service) URL() string { return s.url }
 
-// Ready returns when the registry has read its topic, or has found that there is none yet.
-func (s *Service) Ready(ctx context.Context) error { return s.store.Sync(ctx) }
+// Ready returns when the registry has read its topic, or has found that there is none yet. It warns if writes
+// would be refused, because reads are still useful.
+func (s *Service) Ready(ctx context.Context) error {
+	if err := s.store.Sync(ctx); err != nil {
+		return err
+	}
+	if err := s.store.CheckWrites(ctx); err != nil {
+		s.store.Logger.Warn("the schema registry only reads", "why", err)
+	}
+	return nil
+}
 
 // Close ends all requests and connections. It does not wait for the brokers.
 func (s *Service) Close() error {

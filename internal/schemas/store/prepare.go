@@ -21,6 +21,44 @@ const (
 	electionProtocol = "sr"
 )
 
+// CheckWrites returns why a write to the topic would be refused, as far as that shows without one. Sync must have succeeded.
+func (s *Store) CheckWrites(ctx context.Context) error {
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return nil
+	}
+	v := s.view.Load()
+	v.RLock()
+	at := v.position
+	v.RUnlock()
+	if !at.exists {
+		return nil
+	}
+	for _, check := range []func(context.Context, position) error{s.checkRightToWrite, s.checkSettings, s.checkOtherRegistries} {
+		if err := check(ctx, at); isFinal(err) {
+			return s.explain(err)
+		}
+	}
+	return nil
+}
+
+func (s *Store) checkRightToWrite(ctx context.Context, at position) error {
+	request := kmsg.NewPtrMetadataRequest()
+	request.AllowAutoTopicCreation, request.IncludeTopicAuthorizedOperations = false, true
+	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &s.Topic}}
+	response, err := ask[*kmsg.MetadataResponse](ctx, &s.writer, at.leader, request)
+	if err != nil {
+		return err
+	}
+	topic, err := only(response.Topics)
+	if rights := topic.AuthorizedOperations; rights > 0 && rights&(1<<kmsg.ACLOperationWrite) == 0 { // negative: unknown
+		return finalf("its Kafka user lacks the right Write")
+	}
+	return err
+}
+
 func (s *Store) createTopic(ctx context.Context) error {
 	cluster, _, err := s.writer.metadata(ctx, anyBroker, s.Topic)
 	if err != nil {
@@ -53,7 +91,7 @@ func (s *Store) createTopic(ctx context.Context) error {
 }
 
 // checkSettings refuses a topic that deletes old records. A producer's first record creates such a topic.
-func (s *Store) checkSettings(ctx context.Context, at location) error {
+func (s *Store) checkSettings(ctx context.Context, at position) error {
 	const policy = "cleanup.policy"
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: s.Topic, ConfigNames: []string{policy}}}

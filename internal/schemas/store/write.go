@@ -108,7 +108,7 @@ func (s *Store) execute(ctx context.Context, p plan, write string) error {
 	if !p.exists {
 		return s.createTopic(ctx)
 	}
-	if err := s.checkSettings(ctx, p.location); err != nil {
+	if err := s.checkSettings(ctx, p.position); err != nil {
 		return err
 	}
 	if err := s.checkOtherRegistries(ctx, p.position); err != nil {
