@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"strings"
 	"time"
 
@@ -39,14 +40,14 @@ If the client properties have a login or a certificate, the registry needs --pas
 			if err := t.reachFromRegistry(&config); err != nil {
 				return err
 			}
-			if config.Passwords, err = profile.Read(passwords); err != nil {
+			if config.Passwords, err = readPasswords(passwords); err != nil {
 				return fmt.Errorf("--passwords: %w", err)
 			}
 			switch {
 			case cmd.Flags().Changed("passwords") && len(config.Passwords) == 0:
 				return errors.New("--passwords names no user: give a file with lines of the form USER=PASSWORD")
 			case cmd.Flags().Changed("keystore"):
-				config.TLS = &keystore.TLS{Keys: keys}
+				config.TLS = &keystore.TLS{Keys: withoutByteOrderMark(keys)}
 			case keys.KeyPasswordPath != "":
 				return errors.New("--keystore-password-file needs --keystore")
 			}
@@ -63,6 +64,45 @@ If the client properties have a login or a certificate, the registry needs --pas
 	flags.StringVar(&keys.KeyPasswordPath, "keystore-password-file", "", "a file with the password of the key store")
 	flags.BoolVar(&config.ClearPasswords, "clear-passwords", false, "accept passwords without TLS from other machines, such as a proxy that has the TLS")
 	return cmd
+}
+
+// byteOrderMark begins the files of some editors for Windows.
+const byteOrderMark = "\ufeff"
+
+// readPasswords takes all that follows a line's first = for the password. Java's properties would change backslashes, and
+// take the roles in Jetty's "USER: PASSWORD,ROLE" for a part of it.
+func readPasswords(path string) (map[string]string, error) {
+	passwords := map[string]string{}
+	if path == "" {
+		return passwords, nil
+	}
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	for i, line := range strings.Split(strings.TrimPrefix(string(data), byteOrderMark), "\n") {
+		if text := strings.TrimSpace(line); text == "" || text[0] == '#' {
+			continue
+		}
+		user, password, found := strings.Cut(strings.TrimSuffix(line, "\r"), "=")
+		if !found || strings.ContainsAny(user, ": \t\x00") {
+			return nil, fmt.Errorf("%s, line %d: write USER=PASSWORD in UTF-8, without a colon or a space before the =", path, i+1)
+		}
+		passwords[user] = password
+	}
+	return passwords, nil
+}
+
+// withoutByteOrderMark reads a password's file that has one. The key store reads other files itself, and reports errors.
+func withoutByteOrderMark(keys keystore.Files) keystore.Files {
+	if info, err := os.Stat(keys.KeyPasswordPath); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return keys
+	}
+	data, err := os.ReadFile(keys.KeyPasswordPath)
+	if password, marked := strings.CutPrefix(string(data), byteOrderMark); err == nil && marked {
+		keys.KeyPassword, keys.KeyPasswordPath = strings.TrimRight(password, "\r\n"), ""
+	}
+	return keys
 }
 
 // reachFromRegistry adds how the registry reaches the cluster. Unlike the other commands, it does not name itself as one of

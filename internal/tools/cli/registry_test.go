@@ -5,11 +5,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/harness"
+	"understudy/internal/checks/must"
+	"understudy/internal/security/keystore"
 	"understudy/internal/security/throwaway"
 )
 
@@ -24,6 +28,9 @@ func TestRegistry(t *testing.T) {
 	s.expect(registry+profile("security.protocol=SSL\nssl.keystore.type=PEM\nssl.keystore.location="+filepath.Join(folder, throwaway.Server)), "add --passwords FILE$")
 	s.expect(registry+"--passwords "+s.file(""), "names no user")
 	s.expect(registry+"--passwords "+s.file("ann="), "needs a name without a colon, and a password")
+	for _, line := range []string{"ann: secret,admin", "ann: a=b", "ann = secret", "ann"} {
+		s.expect(registry+"--passwords "+s.file("bob=secret\n"+line), "line 2: write USER=PASSWORD")
+	}
 	s.expect(registry+"--keystore=", "private key")
 	s.expect("topic create two --partitions 2", "ok$")
 	s.expect(registry+"--topic two", "it has 2 partitions")
@@ -49,4 +56,17 @@ func TestRegistry(t *testing.T) {
 	interrupt()
 	s.must(<-ended)
 	s.expect("consume --to-end own", `"subject":"s","version":1,"id":1`)
+}
+
+func TestRegistryReadsPasswordsLiterally(t *testing.T) {
+	folder := t.TempDir()
+	got, err := readPasswords(harness.WriteFile(t, folder, "users", "\ufeffann=a\\b=é \r\n\r\n# a comment\nbob=${env:X}\\"))
+	must.NoError(t, err)
+	if want := map[string]string{"ann": `a\b=é `, "bob": `${env:X}\`}; !maps.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	keys := withoutByteOrderMark(keystore.Files{KeyPasswordPath: harness.WriteFile(t, folder, "key", "\ufeffsecret\r\n")})
+	if keys != (keystore.Files{KeyPassword: "secret"}) {
+		t.Errorf("%+v", keys)
+	}
 }
