@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -312,6 +313,26 @@ func TestWrongTopicsAreRefused(t *testing.T) {
 	config := s.config()
 	config.Topic = "two"
 	start(t, config).expect("GET", "/subjects", "", "it has 2 partitions")
+}
+
+func TestAStartWarnsOfDeletedRecords(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, understudy.Config{})
+	s.createTopic(1, nil)
+	s.produce(`{"keytype":"NOOP","magic":0}`, "")
+	warns := func() bool {
+		var log strings.Builder
+		config := s.config()
+		config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		must.NoError(t, start(t, config).Ready(t.Context()))
+		return strings.Contains(log.String(), "were deleted")
+	}
+	before := warns()
+	deleted, err := s.admin.DeleteRecords(t.Context(), kadm.Offsets{service.DefaultTopic: {0: {At: 1}}})
+	must.NoError(t, errors.Join(err, deleted.Error()))
+	if after := warns(); before || !after {
+		t.Errorf("a warning before the deletion: %v; after it: %v", before, after)
+	}
 }
 
 var quickGroups = map[string]string{"offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0"}

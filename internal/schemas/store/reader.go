@@ -61,6 +61,9 @@ func (r *reader) readToEnd(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if start > 0 { // compaction never moves the start
+			r.Logger.Warn("the first records of the schema registry's topic were deleted, so schemas may be lost", "topic", r.Topic, "start", start)
+		}
 		v.begin(start, end)
 	}
 	if end < v.next {
