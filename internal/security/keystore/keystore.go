@@ -53,7 +53,7 @@ func (f Files) Read() (*Store, error) {
 		if err != nil {
 			return nil, fmt.Errorf("password of a key store: %w", err)
 		}
-		*password.text = strings.TrimRight(string(content), "\r\n")
+		*password.text = strings.TrimRight(strings.TrimPrefix(string(content), "\ufeff"), "\r\n") // as editors for Windows save it
 	}
 	store := &Store{}
 	if f.KeyPath != "" || f.KeyPEM != "" {

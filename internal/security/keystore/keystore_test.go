@@ -3,6 +3,7 @@ package keystore
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -15,7 +16,14 @@ import (
 // TestFiles reads key stores and trust stores that openssl and keytool have written (testdata/make).
 func TestFiles(t *testing.T) { testFiles(t, "testdata") }
 
-// TestNewFiles does the same with the programs that are installed here.
+func TestAPasswordFileFromWindows(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "password")
+	must.NoError(t, os.WriteFile(path, []byte("\ufeffsecret\r\n"), 0o600))
+	_, err := Files{KeyPath: "testdata/openssl3.p12", KeyPasswordPath: path}.Read()
+	must.NoError(t, err)
+}
+
+// TestNewFiles is TestFiles with the programs that are installed here.
 func TestNewFiles(t *testing.T) {
 	longtest.Require(t)
 	script, err := filepath.Abs(filepath.Join("testdata", "make"))

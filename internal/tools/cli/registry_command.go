@@ -47,7 +47,7 @@ If the client properties have a login or a certificate, the registry needs --pas
 			case cmd.Flags().Changed("passwords") && len(config.Passwords) == 0:
 				return errors.New("--passwords names no user: give a file with lines of the form USER=PASSWORD")
 			case cmd.Flags().Changed("keystore"):
-				config.TLS = &keystore.TLS{Keys: withoutByteOrderMark(keys)}
+				config.TLS = &keystore.TLS{Keys: keys}
 			case keys.KeyPasswordPath != "":
 				return errors.New("--keystore-password-file needs --keystore")
 			}
@@ -91,18 +91,6 @@ func readPasswords(path string) (map[string]string, error) {
 		passwords[user] = password
 	}
 	return passwords, nil
-}
-
-// withoutByteOrderMark reads a password's file that has one. The key store reads other files itself, and reports errors.
-func withoutByteOrderMark(keys keystore.Files) keystore.Files {
-	if info, err := os.Stat(keys.KeyPasswordPath); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
-		return keys
-	}
-	data, err := os.ReadFile(keys.KeyPasswordPath)
-	if password, marked := strings.CutPrefix(string(data), byteOrderMark); err == nil && marked {
-		keys.KeyPassword, keys.KeyPasswordPath = strings.TrimRight(password, "\r\n"), ""
-	}
-	return keys
 }
 
 // reachFromRegistry adds how the registry reaches the cluster. Unlike the other commands, it does not name itself as one of

@@ -13,7 +13,6 @@ import (
 
 	"understudy/internal/checks/harness"
 	"understudy/internal/checks/must"
-	"understudy/internal/security/keystore"
 	"understudy/internal/security/throwaway"
 )
 
@@ -64,9 +63,5 @@ func TestRegistryReadsPasswordsLiterally(t *testing.T) {
 	must.NoError(t, err)
 	if want := map[string]string{"ann": `a\b=é `, "bob": `${env:X}\`}; !maps.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
-	}
-	keys := withoutByteOrderMark(keystore.Files{KeyPasswordPath: harness.WriteFile(t, folder, "key", "\ufeffsecret\r\n")})
-	if keys != (keystore.Files{KeyPassword: "secret"}) {
-		t.Errorf("%+v", keys)
 	}
 }
