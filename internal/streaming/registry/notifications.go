@@ -41,6 +41,7 @@ type Changes struct {
 	next    atomic.Uint32    // the number of the first notification that is not read; changed only during a turn
 	missed  atomic.Bool      // anything may have changed; true at first
 	many    atomic.Bool      // more than listedMax notifications exist
+	born    atomic.Int64     // the zxid that has created the parent; another parent begins at 0
 }
 
 func (r *Registry) changes(prefix string, read func(context.Context, [][]byte) error) *Changes {
@@ -56,19 +57,20 @@ func (c *Changes) path(number uint32) string { return fmt.Sprintf("%s%010d", c.p
 // childrenCreated returns how many children a znode has ever had. Cversion counts their deletions, too.
 func childrenCreated(stat *jute.Stat) uint32 { return uint32(stat.Cversion+stat.NumChildren) / 2 }
 
-// end returns the number that the next notification will get.
-func (c *Changes) end(ctx context.Context) (uint32, error) {
+// end returns the number that the next notification will get, and whether the parent is another one than at the last call.
+func (c *Changes) end(ctx context.Context) (number uint32, replaced bool, err error) {
 	parent := c.registry.do(ctx, zkclient.Exists(c.parent, false))
 	if parent.Err != nil {
-		return 0, fmt.Errorf("read %s: %w", c.parent, parent.Err)
+		return 0, false, fmt.Errorf("read %s: %w", c.parent, parent.Err)
 	}
 	c.many.Store(parent.Stat.NumChildren > listedMax)
-	return childrenCreated(&parent.Stat), nil
+	born := int64(parent.Stat.Czxid)
+	return childrenCreated(&parent.Stat), c.born.Swap(born) != born, nil
 }
 
 // Skip passes over the changes so far, for a caller that reads everything afterwards. It comes before the other methods.
 func (c *Changes) Skip(ctx context.Context) error {
-	end, err := c.end(ctx)
+	end, _, err := c.end(ctx)
 	c.next.Store(end)
 	c.missed.Store(err != nil)
 	return err
@@ -112,7 +114,8 @@ func (c *Changes) watch(ctx context.Context, many bool) error {
 	if many {
 		op = zkclient.Exists(c.path(c.next.Load()), true)
 	}
-	if err := c.registry.do(ctx, op).Err; err != nil && !errors.Is(err, ErrNoNode) {
+	err := c.registry.do(ctx, op).Err
+	if isSet := err == nil || (many && errors.Is(err, ErrNoNode)); !isSet { // a missing znode has no list to watch
 		return fmt.Errorf("watch %s: %w", op.Path, err)
 	}
 	return nil
@@ -126,7 +129,8 @@ func (c *Changes) CatchUp(ctx context.Context) error {
 	}
 	defer c.reading.Pass()
 	missed := c.missed.Swap(false) // first, so that end is that of the new session
-	end, err := c.end(ctx)
+	end, replaced, err := c.end(ctx)
+	missed = missed || replaced
 	if err == nil && !missed {
 		missed, err = c.readUpTo(ctx, end)
 	}
@@ -135,7 +139,7 @@ func (c *Changes) CatchUp(ctx context.Context) error {
 			c.advance(end)
 		}
 	}
-	if err != nil && (missed || errors.Is(err, ErrNoNode)) { // a parent that is created again begins at 0
+	if err != nil && missed {
 		c.missed.Store(true)
 		c.wake.Wake()
 	}

@@ -84,6 +84,14 @@ func TestEverythingIsReadIfANotificationIsLost(t *testing.T) {
 			must.NoError(t, f.registry.DeleteTree(t.Context(), nil, PathConfigChanges))
 			must.NoError(t, f.registry.EnsurePaths(t.Context()))
 		},
+		func() { // the new parent gets as many notifications as the old one had
+			must.NoError(t, f.registry.DeleteTree(t.Context(), nil, PathConfigChanges))
+			if f.watch(t.Context(), false) == nil {
+				t.Error("a missing parent counts as watched")
+			}
+			must.NoError(t, f.registry.EnsurePaths(t.Context()))
+			f.do(slices.Repeat([]zkclient.Op{notification("t")}, int(f.next.Load()))...)
+		},
 	} {
 		mishap()
 		f.expect("")
