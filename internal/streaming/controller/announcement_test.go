@@ -27,6 +27,7 @@ func TestAnnouncementInParts(t *testing.T) {
 	}
 	w.addTopic("waiting", []cluster.BrokerID{7}) // no replica has ever been alive
 	w.step(topicsChanged{})
+	w.finishWork()
 	w.create(registry.TopicPath("unreadable"), []byte("{"))
 	w.unregister(1)
 	w.register(1)

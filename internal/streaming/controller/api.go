@@ -122,11 +122,6 @@ func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, done func(*kmsg
 	c.submit(electLeaders{req}, func(r kmsg.Response) { done(r.(*kmsg.ElectLeadersResponse)) }, notControllerFor(req))
 }
 
-// AlterPartitionReassignments starts, replaces or cancels reassignments (KIP-455).
-func (c *Controller) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRequest, done func(*kmsg.AlterPartitionAssignmentsResponse)) {
-	c.submit(alterReassignments{req}, func(r kmsg.Response) { done(r.(*kmsg.AlterPartitionAssignmentsResponse)) }, notControllerFor(req))
-}
-
 // ListPartitionReassignments lists the partitions that are being reassigned.
 func (c *Controller) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest, done func(*kmsg.ListPartitionReassignmentsResponse)) {
 	c.submit(listReassignments{req}, func(r kmsg.Response) { done(r.(*kmsg.ListPartitionReassignmentsResponse)) }, notControllerFor(req))

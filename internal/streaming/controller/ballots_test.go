@@ -42,7 +42,7 @@ func TestElectionsAreExplained(t *testing.T) {
 		{"a dead controller", func(w *world) {
 			w.core = w.newCore(1)
 			w.step(elected{deposed: w.epochOf(2)})
-			w.finishTakeover()
+			w.finishWork()
 		}, "2 > 3 died in-sync 2:gone 3:ready 1:ready", journal.Died},
 		{"a restart without a controller", func(w *world) {
 			lose(w, 3)

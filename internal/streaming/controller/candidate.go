@@ -135,14 +135,10 @@ func (c *Controller) beginTerm(ctx context.Context, fence registry.Fence, depose
 	c.takeOver(event)
 }
 
-// takeOver takes one step of a takeover. The next one follows the events that have arrived in that time.
+// takeOver takes one step of a takeover, or of other work that has paused.
 func (c *Controller) takeOver(event Event) {
 	c.step(item{event: event})
-	switch {
-	case c.core == nil:
-	case c.core.TakingOver():
-		c.inbox.pushOnce(takeoverResumed{})
-	default:
+	if c.core != nil && !c.core.TakingOver() {
 		c.retry.Succeeded()
 	}
 }

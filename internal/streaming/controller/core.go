@@ -43,8 +43,6 @@ type Core struct {
 	membership    *membership
 	isrChanges    *isrChanges
 	producerIDs   *producerIDs
-
-	paused func() // the rest of the takeover; see early.go
 }
 
 // shared is what every part of the core works with.
@@ -107,7 +105,7 @@ func (c *Core) Step(event Event, now time.Time) Effects {
 		panic(fmt.Sprintf("controller: %T before the results of %d operations", event, c.awaited))
 	}
 	if c.Postpones(event) {
-		panic(fmt.Sprintf("controller: %T before the end of the takeover", event))
+		panic(fmt.Sprintf("controller: %T in a pause", event))
 	}
 	if c.failed != nil {
 		return Effects{Resign: c.failed}
@@ -165,14 +163,14 @@ func (c *Core) handle(event Event) {
 	switch event := event.(type) {
 	case elected:
 		c.failover(event.deposed, event.hint)
-	case takeoverResumed:
-		c.resumeTakeover()
+	case resumed:
+		c.endPause()
 	case brokersChanged:
 		c.membership.readAll()
 	case brokerModified:
 		c.membership.read(event.id)
 	case topicsChanged:
-		c.topicNodes.readAll(nothing)
+		c.topicNodes.readAll()
 	case topicModified:
 		c.topicNodes.read(event.topic)
 	case deletionsAsked:

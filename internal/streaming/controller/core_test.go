@@ -185,7 +185,7 @@ func TestDeposedControllerIsTreatedAsDead(t *testing.T) {
 	w.sends = nil
 	w.core = w.newCore(1)
 	w.step(elected{deposed: w.epochOf(2)})
-	w.finishTakeover()
+	w.finishWork()
 	wantState(t, w, 3, 1, 3, 1)
 	for _, send := range w.sends {
 		if request, ok := send.Request.(*kmsg.LeaderAndISRRequest); ok && request.TopicStates[0].PartitionStates[0].Leader != 3 {

@@ -9,8 +9,8 @@ import (
 )
 
 // A new controller of a large cluster reads for seconds. So it first reads the partitions of failed brokers, and
-// elects for them. These are the early partitions. Then it reads the rest in chunks. Between two chunks it follows the
-// brokers, and takes their answers: an ISR that is held (shrink.go) shrinks only then. All other events wait.
+// elects for them. These are the early partitions. Then it reads the rest in chunks. Between two chunks it pauses
+// (pause.go): an ISR that is held (shrink.go) shrinks only then.
 //
 // An election needs only the brokers, the partition and its topic's settings, so the usual code decides. While the model
 // is partial:
@@ -35,22 +35,8 @@ type Hint interface {
 	TopicsInSyncOn(ids []cluster.BrokerID) []string
 }
 
-// TakingOver reports whether the core has paused its takeover. The event takeoverResumed continues it.
-func (c *Core) TakingOver() bool { return c.paused != nil }
-
-// Postpones reports whether an event has to wait for the end of the takeover.
-func (c *Core) Postpones(event Event) bool {
-	if !c.TakingOver() {
-		return false
-	}
-	switch event := event.(type) {
-	case takeoverResumed, brokersChanged, brokerModified, brokerRefused, brokerAnswered, healthChanged, leaderAndISRAnswered:
-		return false
-	case alterPartition: // a leader may need it to take records: see outside_isr.go
-		return !c.namesOnlyEarly(event.request)
-	}
-	return true
-}
+// TakingOver reports whether the core has paused its takeover.
+func (c *Core) TakingOver() bool { return c.Paused() && c.partial }
 
 func (c *Core) namesOnlyEarly(request *kmsg.AlterPartitionRequest) bool {
 	for _, asked := range request.Topics {
@@ -73,14 +59,7 @@ func (t *takeover) pause(next func()) {
 		next()
 		return
 	}
-	t.paused = func() { t.electEarly(next) }
-}
-
-func (c *Core) resumeTakeover() {
-	if next := c.paused; next != nil {
-		c.paused = nil
-		next()
-	}
+	t.Core.pause(func() { t.electEarly(next) })
 }
 
 // electEarly reads the partitions of the brokers that have newly failed, and elects for them.

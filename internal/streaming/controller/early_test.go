@@ -68,7 +68,7 @@ func TestWritesContinueBeforeTheRestIsRead(t *testing.T) {
 			t.Errorf("%d topics were read, or a broker takes them for all", len(w.core.topics))
 		}
 		work := w.work
-		w.finishTakeover()
+		w.finishWork()
 		wantState(t, w, 2, 2, 2, 3)
 		if image := w.heardBy(5); !image.Current() || image.PartitionCount() != 3+2*others {
 			t.Errorf("in the end, a broker knows %d partitions", image.PartitionCount())
@@ -91,10 +91,10 @@ func TestASecondFailureWaitsForOneChunk(t *testing.T) {
 			w := newLargeWorld(t, 20)
 			w.deposeFirst()
 			for range chunks {
-				w.step(takeoverResumed{})
+				w.step(resumed{})
 			}
 			fail(w)
-			w.step(takeoverResumed{})
+			w.step(resumed{})
 			if state := w.state("u", 0); state.Leader != 5 || !w.core.TakingOver() {
 				t.Errorf("%s after %d chunks: %+v", name, chunks, state)
 			}
@@ -140,7 +140,7 @@ func TestABrokerThatStartsDuringATakeover(t *testing.T) {
 	if w.heardBy(8).Complete() {
 		t.Error("it takes the early partitions for all")
 	}
-	w.finishTakeover()
+	w.finishWork()
 	for id, want := range map[cluster.BrokerID]int{3: 1, 8: 5} {
 		roles := map[string]bool{}
 		for _, send := range w.sends {
@@ -167,7 +167,7 @@ func TestNoMoveEndsDuringATakeover(t *testing.T) {
 	if !w.moves() {
 		t.Error("the move has ended")
 	}
-	w.finishTakeover()
+	w.finishWork()
 	if w.moves() {
 		t.Error("the move has not ended")
 	}
@@ -234,20 +234,20 @@ func TestHintsChangeNoDecision(t *testing.T) {
 
 func TestPostponedEventsKeepTheirOrder(t *testing.T) {
 	q := newInbox()
-	for _, event := range []Event{topicsChanged{}, brokersChanged{}, deletionsAsked{}, takeoverResumed{}, reassignAsked{}} {
+	for _, event := range []Event{topicsChanged{}, brokersChanged{}, deletionsAsked{}, resumed{}, reassignAsked{}} {
 		q.pushOnce(event)
 	}
 	takingOver := true
-	postpones := func(event Event) bool { return takingOver && event != brokersChanged{} && event != takeoverResumed{} }
+	postpones := func(event Event) bool { return takingOver && event != brokersChanged{} && event != resumed{} }
 	var order []Event
 	for next, ok := q.pop(postpones); ok; next, ok = q.pop(postpones) {
 		order = append(order, next.event)
-		if next.event == (takeoverResumed{}) {
+		if next.event == (resumed{}) {
 			q.pushOnce(topicsChanged{}) // it is still queued
 			takingOver = false
 		}
 	}
-	if want := []Event{brokersChanged{}, takeoverResumed{}, topicsChanged{}, deletionsAsked{}, reassignAsked{}}; !slices.Equal(order, want) {
+	if want := []Event{brokersChanged{}, resumed{}, topicsChanged{}, deletionsAsked{}, reassignAsked{}}; !slices.Equal(order, want) {
 		t.Errorf("the order is %#v", order)
 	}
 }

@@ -52,6 +52,7 @@ type engine struct {
 	effects Effects
 	then    func([]registry.OpResult) // gets the results of effects.Ops
 	awaited int                       // number of operations whose results the shell has not returned yet
+	paused  func()                    // the rest of some large work; see pause.go
 	failed  error                     // set once; the core does nothing more
 }
 

@@ -19,7 +19,7 @@ type (
 		deposed cluster.BrokerEpoch
 		hint    Hint
 	}
-	takeoverResumed struct{} // see Core.TakingOver
+	resumed         struct{} // see Core.Paused
 	brokersChanged  struct{}
 	brokerModified  struct{ id cluster.BrokerID }
 	topicsChanged   struct{}
@@ -89,7 +89,7 @@ type (
 )
 
 func (elected) event()              {}
-func (takeoverResumed) event()      {}
+func (resumed) event()              {}
 func (brokersChanged) event()       {}
 func (brokerModified) event()       {}
 func (topicsChanged) event()        {}

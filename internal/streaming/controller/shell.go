@@ -241,7 +241,7 @@ func (c *Controller) run(ctx context.Context) {
 	close(c.done)
 }
 
-// postpones reports whether an event has to wait for the end of the takeover. Those that can end the term do not.
+// postpones reports whether an event has to wait for the end of work that has paused. Those that can end the term do not.
 func (c *Controller) postpones(event Event) bool {
 	switch event.(type) {
 	case controllerMoved, sessionExpired, sessionRenewed:
@@ -256,7 +256,7 @@ func (c *Controller) process(next item) {
 		c.elect()
 	case controllerMoved:
 		c.elect()
-	case takeoverResumed:
+	case resumed:
 		c.takeOver(event)
 	case incumbentRefused:
 		c.depose(event)
@@ -293,6 +293,9 @@ func (c *Controller) step(next item) {
 	c.perform(c.core.Step(next.event, began), &next)
 	next.answer(next.refuse) // does nothing unless the core resigned before it replied
 	c.record(began)
+	if c.core != nil && c.core.Paused() { // the work continues after the events that have arrived in that time
+		c.inbox.pushOnce(resumed{})
+	}
 }
 
 // AwaitAnswers returns when the brokers that respond have answered all requests that this controller has sent or

@@ -3,6 +3,7 @@ package controller
 import (
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 
 	"understudy/internal/streaming/cluster"
@@ -18,31 +19,56 @@ type topicNodes struct {
 }
 
 // readAll lists the topics. It drops those that were deleted, and elects leaders for new ones.
-func (n *topicNodes) readAll(then func()) {
+func (n *topicNodes) readAll() {
 	n.execute([]registry.Op{{Kind: registry.OpChildren, Path: registry.PathTopics, Watch: true}}, func(results []registry.OpResult) {
-		names := n.compare(results[0].Children)
-		n.execute(topicReads(names), func(results []registry.OpResult) {
-			var fresh []*partition
-			for i, name := range names {
-				if t := n.decode(name, &results[i]); t != nil {
-					n.log(slog.LevelInfo, "topic found", "topic", name, "partitions", len(t.partitions), "topicID", t.id)
-					fresh = append(fresh, t.partitions...)
-				}
-			}
-			n.addIDs(names, func() {
-				n.elections.adjust(fresh, "topic created", func(map[cluster.BrokerID]int) {
-					n.inquiries.askAbout(fresh)
-					n.flush()
-					n.elections.learnRules(names, then)
-				})
-			})
-		})
+		n.create(n.compare(results[0].Children), nil)
 	})
+}
+
+// create adds new topics to the model, and elects their leaders. It pauses after each chunk of partitions, but not within a
+// topic. znodes has those of the first names, as far as they have been read.
+func (n *topicNodes) create(names []string, znodes []registry.OpResult) {
+	if len(names) == 0 {
+		return
+	}
+	chunk := n.elections.states.chunk
+	if len(znodes) == 0 {
+		n.execute(topicReads(names[:min(chunk, len(names))]), func(results []registry.OpResult) { n.create(names, results) })
+		return
+	}
+	var fresh []*partition
+	count := 0
+	for ; count < len(znodes) && len(fresh) < chunk; count++ {
+		if t := n.decode(names[count], &znodes[count]); t != nil {
+			n.log(slog.LevelInfo, "topic found", "topic", t.name, "partitions", len(t.partitions), "topicID", t.id)
+			fresh = append(fresh, t.partitions...)
+		}
+	}
+	inOrder(
+		func(next func()) { n.addIDs(names[:count], next) },
+		func(next func()) {
+			n.elections.adjust(fresh, "topic created", func(map[cluster.BrokerID]int) { next() })
+		},
+		func(next func()) {
+			n.inquiries.askAbout(fresh)
+			n.flush()
+			n.elections.learnRules(names[:count], next)
+		},
+		func(func()) {
+			if count < len(names) {
+				n.pause(func() { n.create(names[count:], znodes[count:]) })
+			}
+		},
+	)
 }
 
 // compare drops the topics that a sorted listing lacks, and returns the names that are new.
 func (n *topicNodes) compare(listed []string) (names []string) {
-	clear(n.unreadable) // those that still exist are read again
+	isGone := func(name string) bool {
+		_, there := slices.BinarySearch(listed, name)
+		return !there
+	}
+	maps.DeleteFunc(n.unreadable, func(name string, _ bool) bool { return isGone(name) }) // the others are read again
 	for _, name := range listed {
 		if n.topics[name] == nil {
 			names = append(names, name)
@@ -52,7 +78,7 @@ func (n *topicNodes) compare(listed []string) (names []string) {
 		return names
 	}
 	for _, name := range slices.Clone(n.topicNames()) {
-		if _, there := slices.BinarySearch(listed, name); !there {
+		if isGone(name) {
 			n.removeTopic(name)
 		}
 	}
@@ -70,6 +96,7 @@ func topicReads(names []string) []registry.Op {
 // decode adds a topic to the model. It returns nil if the topic was deleted or its znode is
 // unreadable.
 func (n *topicNodes) decode(name string, result *registry.OpResult) *topic {
+	delete(n.unreadable, name)
 	if result.Err != nil {
 		return nil
 	}

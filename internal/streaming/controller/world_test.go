@@ -72,7 +72,7 @@ func (w *world) electedCore(self cluster.BrokerID) { w.startCore(self, elected{}
 
 func (w *world) startCore(self cluster.BrokerID, event elected) {
 	w.beginTakeover(self, event)
-	w.finishTakeover()
+	w.finishWork()
 }
 
 func (w *world) beginTakeover(self cluster.BrokerID, event elected) {
@@ -83,10 +83,10 @@ func (w *world) beginTakeover(self cluster.BrokerID, event elected) {
 	w.step(event)
 }
 
-// finishTakeover continues a takeover that has paused.
-func (w *world) finishTakeover() {
-	for w.core.TakingOver() {
-		w.step(takeoverResumed{})
+// finishWork continues the work that has paused.
+func (w *world) finishWork() {
+	for w.core.Paused() {
+		w.step(resumed{})
 	}
 }
 
