@@ -112,3 +112,16 @@ func TestSchemaRegistryRefusesBrokersWithTheirOwnProtection(t *testing.T) {
 		}
 	}
 }
+
+func TestSchemaRegistryWritesWithoutTheEnsembleAndTakesNoFaults(t *testing.T) {
+	longtest.Slow(t)
+	cluster := start(t, Config{Data: t.TempDir(), SchemaRegistry: port.Local(0), Faults: true})
+	register(t, cluster.SchemaRegistry(), "a")
+	for _, fault := range []Fault{{Kind: Refuse, Request: "Produce", Error: "INVALID_RECORD"}, {Kind: StopEnsemble}} {
+		_, err := cluster.Provoke(t.Context(), fault)
+		must.NoError(t, err)
+	}
+	if got := register(t, cluster.SchemaRegistry(), "b"); !strings.HasPrefix(got, "200") {
+		t.Error(got)
+	}
+}

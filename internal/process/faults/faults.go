@@ -184,10 +184,14 @@ func (r *Rule) matches(broker int, of request) bool {
 
 func (r *Rule) isFor(broker int) bool { return r.Broker == nil || *r.Broker == broker }
 
+// registryClient is the client id of the schema registry. It retries, so it would use up a fault unseen.
+const registryClient = "schema-registry"
+
 // concerns reports whether the rule is for a type of requests of a client, whatever they name.
 func (r *Rule) concerns(key int16, client string) bool {
+	anyClient := r.Client == "" && (client != registryClient || r.Topic != "")
 	return (r.Action == FullDisk) == (key == AnyRequest) && (r.Request == AnyRequest || r.Request == key) &&
-		(r.Client == "" || r.Client == client)
+		(anyClient || r.Client == client)
 }
 
 // selects reports whether a rule with a topic is for a partition.

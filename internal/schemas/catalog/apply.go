@@ -15,6 +15,9 @@ func (c *Catalog) Apply(r Record, late bool) error {
 		return fmt.Errorf("the key is not a registry's: %w", err)
 	}
 	k.Subject, k.Magic = Qualify("", k.Subject), 0
+	if len(r.Value) == 0 { // Karapace's tombstones are empty, and not null
+		r.Value = nil
+	}
 	switch k.Type {
 	case schemaKey:
 		at := place{k.Subject, k.Version}

@@ -132,6 +132,18 @@ func TestTombstonesHaveEachSpellingOfAKey(t *testing.T) {
 	expect(t, "after compaction", show(compact(p.records, len(p.records), true)), `{"keytype":"NOOP","magic":0,"highestIdOf":"."} {"id":7}`)
 }
 
+func TestAnEmptyValueIsATombstone(t *testing.T) {
+	p := newTopic(t)
+	p.lines(`
+		{"keytype":"SCHEMA","subject":"S","version":1,"magic":1} {"subject":"S","version":1,"id":7,"schema":"\"int\"","deleted":true}
+		{"keytype":"CONFIG","subject":"S","magic":0} {"compatibilityLevel":"NONE"}`)
+	for _, r := range slices.Clone(p.records) {
+		p.add(Record{r.Key, []byte{}})
+	}
+	expect(t, "level", p.policy("S").Level, "BACKWARD")
+	expect(t, "subjects", len(p.Subjects("", WithDeleted)), 0)
+}
+
 func TestRecordsThatAreIgnored(t *testing.T) {
 	p := newTopic(t)
 	p.register("S", text(`"int"`))

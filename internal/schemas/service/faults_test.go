@@ -141,7 +141,9 @@ func playFaults(t *testing.T, rounds int) {
 		func(n int) { freeze(n, func() { replace(n) }) },
 		func(n int) { freeze(n, func() { provoke(understudy.Fault{Kind: understudy.MoveLeader}) }) },
 		func(int) { provoke(understudy.Fault{Kind: understudy.Kill}) },
-		func(int) { provoke(understudy.Fault{Kind: understudy.DropResponse, Request: "Produce", Count: 3}) },
+		func(int) {
+			provoke(understudy.Fault{Kind: understudy.DropResponse, Request: "Produce", Topic: service.DefaultTopic, Count: 3})
+		},
 		replace,
 	}
 	if rounds > 1 {

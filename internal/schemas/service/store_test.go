@@ -163,7 +163,7 @@ func TestALostAnswerChangesNothing(t *testing.T) {
 	i := s.start()
 	for id, kind := range []understudy.FaultKind{understudy.DropResponse, understudy.Drop} {
 		lose := func() {
-			_, err := s.Provoke(t.Context(), understudy.Fault{Kind: kind, Request: "Produce", Count: 2})
+			_, err := s.Provoke(t.Context(), understudy.Fault{Kind: kind, Request: "Produce", Topic: service.DefaultTopic, Count: 2})
 			must.NoError(t, err)
 		}
 		lose()
@@ -297,13 +297,6 @@ func TestWrongTopicsAreRefused(t *testing.T) {
 	harness.ConfigureTopics(t, s.admin, compacted, service.DefaultTopic)
 	harness.Until(t, "the new setting", func() error {
 		if a := <-i.registerLater("s", "a"); a.fields.ID != 1 {
-			return errors.New(a.body)
-		}
-		return nil
-	})
-	harness.ConfigureTopics(t, s.admin, map[string]string{"cleanup.policy": "delete"}, service.DefaultTopic)
-	harness.Until(t, "a refusal after an earlier write", func() error {
-		if a := i.call("PUT", "/config", `{"compatibility":"FULL"}`); !strings.Contains(a.body, "cleanup.policy") {
 			return errors.New(a.body)
 		}
 		return nil

@@ -90,8 +90,12 @@ func (s *Store) createTopic(ctx context.Context) error {
 	return nil
 }
 
-// checkSettings refuses a topic that deletes old records. A producer's first record creates such a topic.
+// checkSettings refuses a topic that deletes old records. A producer's first record creates such a topic. It asks once
+// for each leader: while ZooKeeper is away, the brokers take records, but tell no settings.
 func (s *Store) checkSettings(ctx context.Context, at position) error {
+	if s.compacted == at.location {
+		return nil
+	}
 	const policy = "cleanup.policy"
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: s.Topic, ConfigNames: []string{policy}}}
@@ -109,6 +113,7 @@ func (s *Store) checkSettings(ctx context.Context, at position) error {
 	if !slices.ContainsFunc(topic.Configs, compacted) {
 		return finalf("it would lose old schemas; set its %s to compact", policy)
 	}
+	s.compacted = at.location
 	return nil
 }
 

@@ -48,9 +48,10 @@ type Store struct {
 		failingSince time.Time
 	}
 
-	turn    chan struct{} // holds the one writer
-	writer  link          // belongs to the holder of turn
-	pending atomic.Pointer[attempt]
+	turn      chan struct{} // holds the one writer
+	writer    link          // belongs to the holder of turn
+	compacted location      // likewise; where the policy was last found right
+	pending   atomic.Pointer[attempt]
 }
 
 // round is one attempt to read up to the end of the topic.
