@@ -15,6 +15,7 @@ import (
 	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/schemas/service"
 )
 
 // ledger has what clients were told.
