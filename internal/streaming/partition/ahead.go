@@ -91,10 +91,10 @@ func (r *Replica) Ahead() bool {
 	return cluster.AheadOfAll(r.settings.Self, r.isr.maximal(), r.isr.aheadOf)
 }
 
-// wouldHideLead reports whether a follower must not join the ISR yet. A leader that is ahead acknowledges without a delay.
-// A new member that lacks those records, and is not known to lag, would let the controller replace that leader.
+// wouldHideLead reports whether a follower must not join the ISR yet. A leader that is ahead, or alone, acknowledges without
+// a delay. A new member that lacks those records, and is not known to lag, would let the controller replace that leader.
 func (r *Replica) wouldHideLead(id cluster.BrokerID) bool {
-	return r.Ahead() && r.lags(id) && !slices.Contains(r.lead.aheadOf, id)
+	return r.Outruns() && r.lags(id) && !slices.Contains(r.lead.aheadOf, id)
 }
 
 // NeedsLagSamples reports whether SampleLag has to be called although no record is overdue.

@@ -108,6 +108,21 @@ func TestAFollowerThatJoinsDoesNotHideALead(t *testing.T) {
 	}
 }
 
+// Below the minimum, the high watermark stands still, so reaching it says nothing of the records with acks=1.
+func TestAFollowerJoinsALoneLeaderWithItsRecords(t *testing.T) {
+	r := leaderOf(t, 0, 1)
+	env := &Environment{Now: 2 * second, MinISR: 2, Alive: alive}
+	r.Appended(10, env)
+	r.AppendedAlone(10, second)
+	r.Age(2*second, time.Millisecond)
+	for _, offset := range []cluster.Offset{0, 10} {
+		_, change := r.FollowerFetched(&FollowerFetch{Replica: 2, Epoch: cluster.UnknownBrokerEpoch, Offset: offset}, env)
+		if (change != nil) != (offset == 10) {
+			t.Errorf("at offset %d: %+v", offset, change)
+		}
+	}
+}
+
 func TestDrainWaitsForTheWholeISR(t *testing.T) {
 	r := outrunning(t)
 	for _, id := range []cluster.BrokerID{2, 3} {

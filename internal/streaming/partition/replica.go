@@ -59,9 +59,11 @@ type Environment struct {
 	Sick func(cluster.BrokerID) bool
 }
 
+func (env *Environment) isSick(id cluster.BrokerID) bool { return env.Sick != nil && env.Sick(id) }
+
 // mayJoin reports whether the controller would add a follower to the ISR. It adds a sick one only where that is needed.
 func (r *Replica) mayJoin(follower *remote, env *Environment) bool {
-	unwanted := env.Sick != nil && env.Sick(follower.id) && len(r.isr.committed) >= max(2, env.MinISR)
+	unwanted := env.isSick(follower.id) && len(r.isr.committed) >= max(2, env.MinISR)
 	return env.Alive(follower.id) && !unwanted
 }
 
@@ -365,7 +367,8 @@ func (r *Replica) advanceHighWatermark(env *Environment) bool {
 			continue
 		}
 		joining := func() bool {
-			return !follower.ineligible && r.caughtUp(follower, env.Now) && r.mayJoin(follower, env) && !r.silent(follower, env)
+			awaited := !follower.ineligible && !env.isSick(follower.id) && !r.silent(follower, env)
+			return awaited && r.caughtUp(follower, env.Now) && r.mayJoin(follower, env)
 		}
 		if slices.Contains(maximal, follower.id) || joining() {
 			candidate = follower.logEnd

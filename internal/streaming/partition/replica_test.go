@@ -210,6 +210,19 @@ func TestHighWatermarkWaitsForAReplicaAboutToJoin(t *testing.T) {
 	}
 }
 
+func TestHighWatermarkDoesNotWaitForASickFollowerOutsideTheISR(t *testing.T) {
+	r := leaderOf(t, 10, 1)
+	r.Appended(12, at(second))
+	fetched(r, 2, 10, second)
+	r.Appended(14, at(second))
+	fetched(r, 2, 12, second) // it had all at its last fetch, so it counts as about to join
+	sick := at(2 * second)
+	sick.Sick = func(id cluster.BrokerID) bool { return id == 2 }
+	if r.Appended(16, sick); r.HighWatermark() != 16 {
+		t.Errorf("high watermark %d", r.HighWatermark())
+	}
+}
+
 // The controller may elect any member of the ISR, and may already have added a proposed one.
 func TestHighWatermarkWaitsForMembersThatSeemDead(t *testing.T) {
 	for member, isr := range map[string][]cluster.BrokerID{"committed": {1, 2, 3}, "proposed": {1, 2}} {
