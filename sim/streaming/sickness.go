@@ -114,7 +114,19 @@ func (w *ward) treat(a *ailment, role uint64) {
 		w.network.ensembleHost = w.patient
 	}
 	w.story = fmt.Sprintf("%s at broker %d%s", a.name, w.patient.id, []string{plainBroker: "", withController: ", the controller", withEnsemble: ", with the ensemble"}[role])
-	began, cure := w.Now(), w.patient.sicken(a, nil)
+	cure := w.patient.sicken(a, nil)
+	if role == withEnsemble && a.kind() == guarantees.Sick { // real members would elect another leader; this one cannot move
+		w.watch(3*guarantees.SickMachine, nil)
+	} else {
+		w.judgeTimes(a)
+	}
+	cure()
+	w.finish()
+}
+
+// judgeTimes is called when an ailment begins.
+func (w *ward) judgeTimes(a *ailment) {
+	began := w.Now()
 	if w.watch(guarantees.SickMachine, func() bool { return w.isNamed(w.patient) }) {
 		w.Counts["ms until a broker is named"] += int((w.Now() - began).Milliseconds())
 	}
@@ -134,8 +146,6 @@ func (w *ward) treat(a *ailment, role uint64) {
 	if p99 > guarantees.SickWait {
 		w.Fail("writes-pause", "%s among %d: 1 %% of the records wait for %v or more", w.story, len(w.brokers), p99)
 	}
-	cure()
-	w.finish()
 }
 
 // judgeRoles is called while the sickness must be known.

@@ -137,7 +137,11 @@ func (r *requestedElections) elect(parts []*partition, unclean bool, each func(o
 			}
 		}
 		next, ok = r.place(p, why)
-		if !ok {
+		switch {
+		case ok:
+		case !unclean && slices.IndexFunc(p.assignment.Replicas, r.sick) == 0:
+			err = refusal.New(code, "Broker %d, the preferred leader of %v, is sick. Run understudy doctor.", p.assignment.Replicas[0], p.tp)
+		default:
 			err = noLeader(p, code)
 		}
 		return next, ok, err

@@ -15,7 +15,7 @@ import (
 // with many marks if most others have few. If all are slow, or this witness's own machine is, it reports none.
 //
 // Pings are small, and pass where records do not. So each near peer also gets a probe every second: a request and an answer
-// of several packets, on a connection of their own. Between idle brokers without a symptom, probes are a minute apart.
+// that fill a packet, on a connection of their own. Between idle brokers without a symptom, probes are a minute apart.
 
 const (
 	second       = 10         // ticks
@@ -78,6 +78,9 @@ type finding struct {
 	symptom journal.Symptom // "": the second has no mark
 	delay   time.Duration   // of the slowest answer to a ping, beyond the link's shortest round trip
 }
+
+// Suspected reports whether this witness reports the peer as slow.
+func (p *Peer) Suspected() bool { return p.suspicion != nil }
 
 // ProbeSent notes that the probe has a connection.
 func (p *Peer) ProbeSent() { p.probeWaited = 0 }

@@ -13,22 +13,27 @@ import (
 	"understudy/internal/streaming/peers"
 )
 
-// ProbeTag is a tagged field of ApiVersions. In a witness's request it has probeBytes of zeros. In the response it is as
-// long, and begins with two int64: health.Vitals.Traffic, and DiskDelay in microseconds.
+// ProbeTag is a tagged field of ApiVersions. In a witness's request it has zeros. In the response it is as long, and begins
+// with two int64: health.Vitals.Traffic, and DiskDelay in microseconds.
 const ProbeTag = 10037
 
-// probeBytes is more than a jumbo frame, and less than TCP sends without waiting for an acknowledgement.
-const probeBytes = 10_000
+const (
+	// probeBytes fills a packet of Ethernet, and leaves room for records on links that are all narrow.
+	probeBytes = 2_000
+	// largeProbeBytes is for a suspect. It shows that a link is still narrow when its records have moved elsewhere.
+	largeProbeBytes = 10_000
+)
 
-var probePadding = make([]byte, probeBytes)
+var probePadding = make([]byte, largeProbeBytes)
 
 // AnswerProbe completes the response if the request of a witness is a probe, and reports whether it is.
 func (w *Witness) AnswerProbe(request *kmsg.ApiVersionsRequest, response *kmsg.ApiVersionsResponse) bool {
-	if padding, _ := cluster.Tagged(&request.UnknownTags, ProbeTag); len(padding) != probeBytes {
+	padding, _ := cluster.Tagged(&request.UnknownTags, ProbeTag)
+	if len(padding) != probeBytes && len(padding) != largeProbeBytes {
 		return false
 	}
 	vitals := w.vitals.Load()
-	value := make([]byte, probeBytes)
+	value := make([]byte, len(padding))
 	binary.BigEndian.PutUint64(value, uint64(vitals.Traffic))
 	binary.BigEndian.PutUint64(value[8:], uint64(vitals.DiskDelay.Microseconds()))
 	response.UnknownTags.Set(ProbeTag, value)
@@ -42,7 +47,7 @@ func (w *Witness) probe(ctx context.Context, p *health.Peer) {
 	connection, err := w.probeConnection(ctx, p)
 	var vitals health.Vitals
 	if err == nil {
-		vitals, err = sendProbe(ctx, connection)
+		vitals, err = sendProbe(ctx, connection, w.probeSize(p))
 	}
 	w.mu.Lock()
 	if err == nil {
@@ -58,6 +63,15 @@ func (w *Witness) probe(ctx context.Context, p *health.Peer) {
 	if !keep && connection != nil {
 		connection.Close()
 	}
+}
+
+func (w *Witness) probeSize(p *health.Peer) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if p.Suspected() {
+		return largeProbeBytes
+	}
+	return probeBytes
 }
 
 // probeConnection takes the peer's connection for probes, or makes one.
@@ -79,15 +93,15 @@ func (w *Witness) probeConnection(ctx context.Context, p *health.Peer) (connecti
 
 var errNoProbe = errors.New("the answer to a probe is not one")
 
-func sendProbe(ctx context.Context, connection peers.Connection) (health.Vitals, error) {
+func sendProbe(ctx context.Context, connection peers.Connection, size int) (health.Vitals, error) {
 	request := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "understudy-probe", ClientSoftwareVersion: "1"}
-	request.UnknownTags.Set(ProbeTag, probePadding)
+	request.UnknownTags.Set(ProbeTag, probePadding[:size])
 	response, err := connection.Do(ctx, request)
 	if err != nil {
 		return health.Vitals{}, err
 	}
 	value, _ := cluster.Tagged(&response.(*kmsg.ApiVersionsResponse).UnknownTags, ProbeTag)
-	if len(value) != probeBytes {
+	if len(value) != size {
 		return health.Vitals{}, errNoProbe
 	}
 	delay := time.Duration(binary.BigEndian.Uint64(value[8:])) * time.Microsecond

@@ -46,12 +46,12 @@ func newWitness(network peers.Network) *Witness {
 func TestAProbeReturnsTheVitals(t *testing.T) {
 	want, peer := health.Vitals{Traffic: 1 << 40, DiskDelay: 1500 * time.Microsecond}, &probed{witness: newWitness(nil)}
 	peer.witness.vitals.Store(&want)
-	got, err := sendProbe(t.Context(), peer)
+	got, err := sendProbe(t.Context(), peer, largeProbeBytes)
 	must.NoError(t, err)
 	if got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	if _, err := sendProbe(t.Context(), &probed{}); !errors.Is(err, errNoProbe) {
+	if _, err := sendProbe(t.Context(), &probed{}, probeBytes); !errors.Is(err, errNoProbe) {
 		t.Errorf("a broker that knows no probes: %v", err)
 	}
 }
