@@ -34,7 +34,8 @@
 //
 // An event visits only the partitions on its brokers, and those that are not at rest (index.go). A new controller
 // elects for failed brokers before it reads the other partitions (early.go). An election overtakes the creation of many
-// topics (pause.go), and a large request for reassignments (reassign_parts.go). These costs grow with the cluster:
+// topics (pause.go), a large request for reassignments (reassign_parts.go), and large ISR changes
+// (inbox.go). These costs grow with the cluster:
 //
 //   - A takeover reads all states, and then tells each broker about all partitions. That last step is one event, and
 //     a later election queues behind its requests. A broker that starts is told the same.

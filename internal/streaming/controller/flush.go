@@ -117,6 +117,18 @@ func (m *model) flushRequests(proof *flushProof) (requests []*flushRequest) {
 	return requests
 }
 
+// missesAFlush reports whether a partition needs an fsync that a drain has not asked for: its ISR has grown in that time.
+func (m *model) missesAFlush(drain *Drain) bool {
+	asked := map[*partition]bool{}
+	for _, request := range drain.flushes {
+		for _, p := range request.parts {
+			asked[p] = true
+		}
+	}
+	isMissed := func(p *partition) bool { return !asked[p] && len(m.unflushed(p, drain.proof)) > 0 }
+	return drain.proof != nil && slices.ContainsFunc(m.existing(drain.proof.parts), isMissed)
+}
+
 // flush is the shell's part. It returns the partitions of which some log is not confirmed.
 func (c *Controller) flush(ctx context.Context, requests []*flushRequest) (failed map[*partition]bool) {
 	c.runner.Each(len(requests), len(requests), func(i int) { c.askToFlush(ctx, requests[i]) })

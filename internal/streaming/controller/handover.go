@@ -77,8 +77,8 @@ func (m *model) mustDrain(p *partition, why intent) bool {
 }
 
 // afterDrain calls drain.then when the leaders are ready for an election: in a later step, or immediately if
-// no broker has to drain or to flush. Leaders and ISRs can change in that time. If another leader then has to drain, all
-// drain again, within the same limit.
+// no broker has to drain or to flush. Leaders and ISRs can change in that time. If another leader then has to drain, or
+// another partition to be flushed, all drain again, within the same limit.
 func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) {
 	drained := s.addLeaders(drain, parts(), why)
 	drain.flushes = s.flushRequests(drain.proof)
@@ -97,7 +97,8 @@ func (s shared) afterDrain(parts func() []*partition, why intent, drain *Drain) 
 	drain.then = func() {
 		drain.proof.add(drain.flushes)
 		deadline := deadline.Add(drain.outage)
-		if s.now.Before(deadline) && slices.ContainsFunc(parts(), missed) {
+		again := slices.ContainsFunc(parts(), missed) || s.missesAFlush(drain)
+		if s.now.Before(deadline) && again {
 			earlier := slices.Concat(drain.earlier, drain.leaders)
 			s.afterDrain(parts, why, &Drain{
 				id: drain.id, earlier: earlier, proof: drain.proof, limit: deadline.Sub(s.now), replies: drain.replies, then: elect,

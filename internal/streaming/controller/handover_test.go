@@ -167,6 +167,15 @@ func TestAReplicaIsDeletedOnlyWhenTheOthersHaveFlushed(t *testing.T) {
 			t.Errorf("the ISR is %v", isr)
 		}
 	})
+	t.Run("the added replica joins while the cancellation waits", func(t *testing.T) {
+		w, joins := joined(t, 4, 5)
+		p := w.core.partition(cluster.TopicPartition{Topic: "t"})
+		drain := &Drain{proof: proofForStart([]move{{p: p, target: p.assignment.Origin()}})}
+		before := w.core.missesAFlush(drain)
+		if w.step(joins); before || !w.core.missesAFlush(drain) {
+			t.Error("the cancellation would be refused, and not ask for the fsyncs")
+		}
+	})
 	t.Run("the move is cancelled", func(t *testing.T) {
 		w, joins := joined(t, 4, 5)
 		w.step(joins)

@@ -15,6 +15,9 @@ import (
 // get NOT_CONTROLLER, which their senders retry.
 const queuedRequestsMax = 10_000
 
+// largeISRChange is a number of partitions. Their writes take some milliseconds.
+const largeISRChange = 100
+
 // item is an event in the queue. A request has reply, and refuse for the case that the core cannot
 // answer. An event that belongs to one term of a controller has its epoch, and is dropped in other
 // terms.
@@ -43,6 +46,7 @@ type inbox struct {
 		items     queue.FIFO[item]
 		postponed queue.FIFO[item] // older than all items
 		requests  int
+		failures  int            // items for which isFailure holds
 		pending   map[Event]bool // those of pushOnce that are queued
 		closed    bool
 	}
@@ -64,9 +68,37 @@ func (q *inbox) push(next item) bool {
 	if next.reply != nil {
 		q.mu.requests++
 	}
+	q.addLocked(next)
+	return true
+}
+
+func (q *inbox) addLocked(next item) {
+	if isFailure(next.event) {
+		q.mu.failures++
+	}
 	q.mu.items.Push(next)
 	q.Wake()
-	return true
+}
+
+// isFailure reports whether an event can tell of a failed leader.
+func isFailure(event Event) bool {
+	switch event.(type) {
+	case brokerRefused, healthChanged:
+		return true
+	}
+	return false
+}
+
+// isLargeISRChange holds for the requests that follow the return of a zone. A failure overtakes them, as if the network had
+// delayed them.
+func isLargeISRChange(event Event) bool {
+	count := 0
+	if change, ok := event.(alterPartition); ok {
+		for i := range change.request.Topics {
+			count += len(change.request.Topics[i].Partitions)
+		}
+	}
+	return count >= largeISRChange
 }
 
 // pushOnce does nothing if the same event is queued already. Handling that one will also read the
@@ -78,18 +110,18 @@ func (q *inbox) pushOnce(event Event) {
 		return
 	}
 	q.mu.pending[event] = true
-	q.mu.items.Push(item{event: event})
-	q.Wake()
+	q.addLocked(item{event: event})
 }
 
 // pop does not wait. It passes over the events that are postponed, and returns them first once they are not.
 func (q *inbox) pop(postpones func(Event) bool) (item, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	waits := func(event Event) bool { return postpones(event) || (q.mu.failures > 0 && isLargeISRChange(event)) }
 	from := &q.mu.postponed
-	if from.Len() == 0 || postpones(from.At(0).event) {
+	if from.Len() == 0 || waits(from.At(0).event) {
 		from = &q.mu.items
-		for from.Len() > 0 && postpones(from.At(0).event) {
+		for from.Len() > 0 && waits(from.At(0).event) {
 			q.mu.postponed.Push(from.Pop())
 		}
 	}
@@ -97,6 +129,9 @@ func (q *inbox) pop(postpones func(Event) bool) (item, bool) {
 		return item{}, false
 	}
 	next := from.Pop()
+	if isFailure(next.event) {
+		q.mu.failures--
+	}
 	if next.reply != nil {
 		q.mu.requests--
 	} else {

@@ -66,7 +66,7 @@ func TestALargeRequestForReassignmentsIsAnsweredWhole(t *testing.T) {
 	names := []string{"a", "b", "c", "d", "e"}
 	for _, name := range names {
 		request.Topics = append(request.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{
-			Topic: name, Partitions: make([]kmsg.AlterPartitionAssignmentsRequestTopicPartition, movesAtOnce/2),
+			Topic: name, Partitions: slices.Repeat([]kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1}}}, movesAtOnce/2),
 		})
 	}
 	answered := make(chan *kmsg.AlterPartitionAssignmentsResponse, 1)
@@ -79,5 +79,23 @@ func TestALargeRequestForReassignmentsIsAnsweredWhole(t *testing.T) {
 	}
 	if !slices.Equal(got, names) {
 		t.Errorf("the response has %v", got)
+	}
+}
+
+func TestAFailureOvertakesLargeISRChanges(t *testing.T) {
+	change := func(partitions int) Event {
+		return alterPartition{&kmsg.AlterPartitionRequest{Topics: []kmsg.AlterPartitionRequestTopic{
+			{Partitions: make([]kmsg.AlterPartitionRequestTopicPartition, partitions)},
+		}}}
+	}
+	large, small, larger, failure := change(largeISRChange), change(1), change(2*largeISRChange), brokerRefused{id: 1}
+	q := newInbox()
+	for _, event := range []Event{large, small, larger, failure, topicsChanged{}} {
+		q.push(item{event: event})
+	}
+	for i, want := range []Event{small, failure, large, larger, topicsChanged{}} {
+		if next, _ := q.pop(func(Event) bool { return false }); next.event != want {
+			t.Errorf("event %d is %+v", i, next.event)
+		}
 	}
 }
