@@ -5,6 +5,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
+	"understudy/internal/streaming/journal"
 )
 
 // A leader that is ahead has acknowledged records with acks=1 that its whole ISR lacks. Kafka would sit out its silence
@@ -50,12 +51,24 @@ func (m *membership) reviewReprieves() {
 	}
 }
 
+// sickLeave lengthens the reprieve of a leader that only seems silent, behind a narrow link. In that time it delivers its
+// records, or removes its followers by Kafka's rule for lag.
+func (m *membership) sickLeave(id cluster.BrokerID) time.Duration {
+	if !m.sick(id) {
+		return 0
+	}
+	if found := m.brokers[id].unresponsive; found != nil && found.Cause() == journal.DiskHung {
+		return 0
+	}
+	return 2 * m.sessionTimeout
+}
+
 // endReprieves replaces the leaders whose time has run out.
 func (m *membership) endReprieves(then func()) {
 	m.reviewReprieves()
 	over := m.unusualPartitions(func(p *partition) bool {
 		r := &p.reprieve
-		return !r.until.IsZero() && !r.over && !m.now.Before(r.until)
+		return !r.until.IsZero() && !r.over && !m.now.Before(r.until.Add(m.sickLeave(r.leader)))
 	})
 	for _, p := range over {
 		p.reprieve.over = true

@@ -3,6 +3,7 @@ package controller
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -150,4 +151,24 @@ func TestNoPreferredElectionChoosesASickBroker(t *testing.T) {
 	if next, _ := w.core.place(p, preferred); next.Leader != 2 {
 		t.Errorf("after its recovery, it elects %+v", next)
 	}
+}
+
+func TestASickLeaderThatIsAheadKeepsItsRecords(t *testing.T) {
+	sickAndSilent := func() *world {
+		w := threeOfOurs(t)
+		w.core.membership.sessionTimeout = 18 * time.Second
+		sayAhead(w, 3, 1)
+		summary := w.sickness(2)
+		summary.Verdict = journal.Verdict{{Broker: 2, Epoch: w.epochOf(2), Witnesses: ids(1, 3)}}
+		w.step(healthChanged{summary})
+		w.now = w.now.Add(45 * time.Second) // the longest time until its followers have lagged too long
+		w.step(inquiryTicked{})
+		w.wantLeader("while it may deliver them", 2)
+		return w
+	}
+	sickAndSilent().wantAnswer(nil, 2)
+	w := sickAndSilent()
+	w.now = w.now.Add(10 * time.Second)
+	w.step(inquiryTicked{})
+	w.wantLeader("when it has not even removed its followers", 3)
 }
