@@ -21,9 +21,9 @@ var sicknessBugs = []mutant.Bug{
 
 var falseAlarmBugs = []mutant.Bug{
 	{
-		Name:    "work explains no delay",
-		Edits:   when(inHealth+"sickness.go", "traffic >= busyRate", "false"),
+		Name:    "a broker is not compared with its peers",
+		Edits:   when(inHealth+"sickness.go", "contrast*other.slowSeconds(similar) <= marks", "true"),
 		Proves:  []string{"false-alarm"},
-		Because: "a hot partition would move from broker to broker",
+		Because: "in an overloaded cluster, the brokers would be sick in turns",
 	},
 }

@@ -51,8 +51,8 @@ func (m *membership) reviewReprieves() {
 	}
 }
 
-// sickLeave lengthens the reprieve of a leader that only seems silent, behind a narrow link. In that time it delivers its
-// records, or removes its followers by Kafka's rule for lag.
+// sickLeave lengthens the reprieve of a leader that may only seem silent. Behind a narrow link, it needs that time to
+// deliver its records.
 func (m *membership) sickLeave(id cluster.BrokerID) time.Duration {
 	if !m.sick(id) {
 		return 0

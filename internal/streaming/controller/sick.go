@@ -62,16 +62,14 @@ func (m *model) staysOut(p *partition, id cluster.BrokerID) bool {
 }
 
 // expelsTheHealthy reports whether a sick leader asks for an ISR that lacks a well member, and is too small without it.
-// One beyond a broken link can never catch up, and may leave as in Kafka. So may all members if the leader is ahead of
-// them: an election would lose its records.
+// One beyond a broken link can never catch up, and may leave as in Kafka.
 func (m *model) expelsTheHealthy(p *partition, next []cluster.BrokerID) bool {
 	expelled := func(id cluster.BrokerID) bool {
 		couldLead := m.online(p.tp)(id) && !m.sick(id) && !m.health.Links.Cut(p.state.Leader, id)
 		return couldLead && !slices.Contains(next, id)
 	}
 	tooSmall := len(next) < max(2, cmp.Or(p.topic.minISR, m.minISR()))
-	keepsMembers := m.sick(p.state.Leader) && !p.isAhead()
-	return keepsMembers && tooSmall && slices.ContainsFunc(p.state.ISR, expelled)
+	return m.sick(p.state.Leader) && tooSmall && slices.ContainsFunc(p.state.ISR, expelled)
 }
 
 // noteLeavers is called when a leader has removed followers from its ISR.

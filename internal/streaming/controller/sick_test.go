@@ -153,22 +153,15 @@ func TestNoPreferredElectionChoosesASickBroker(t *testing.T) {
 	}
 }
 
-func TestASickLeaderThatIsAheadKeepsItsRecords(t *testing.T) {
-	sickAndSilent := func() *world {
-		w := threeOfOurs(t)
-		w.core.membership.sessionTimeout = 18 * time.Second
-		sayAhead(w, 3, 1)
-		summary := w.sickness(2)
-		summary.Verdict = journal.Verdict{{Broker: 2, Epoch: w.epochOf(2), Witnesses: ids(1, 3)}}
-		w.step(healthChanged{summary})
-		w.now = w.now.Add(45 * time.Second) // the longest time until its followers have lagged too long
-		w.step(inquiryTicked{})
-		w.wantLeader("while it may deliver them", 2)
-		return w
-	}
-	sickAndSilent().wantAnswer(nil, 2)
-	w := sickAndSilent()
-	w.now = w.now.Add(10 * time.Second)
-	w.step(inquiryTicked{})
-	w.wantLeader("when it has not even removed its followers", 3)
+func TestASickLeaderThatIsAheadGetsMoreTime(t *testing.T) {
+	w := threeOfOurs(t)
+	w.core.membership.sessionTimeout = 18 * time.Second
+	sayAhead(w, 3, 1)
+	summary := w.sickness(2)
+	summary.Verdict = journal.Verdict{{Broker: 2, Epoch: w.epochOf(2), Witnesses: ids(1, 3)}}
+	w.step(healthChanged{summary})
+	w.waitForAnswers(53 * time.Second)
+	w.wantLeader("while it may deliver its records", 2)
+	w.waitForAnswers(2 * time.Second)
+	w.wantLeader("after three timeouts of a session", 3)
 }
