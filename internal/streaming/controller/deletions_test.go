@@ -61,6 +61,7 @@ func TestElectionsDoNotWaitForDeletions(t *testing.T) {
 		w.create(registry.DeleteTopicPath(name), nil)
 	}
 	w.step(topicsChanged{})
+	w.finishWork()
 	w.sends = nil
 	w.step(deletionsAsked{})
 	for _, send := range w.sends {
@@ -87,6 +88,7 @@ func TestDeletionsStayInBatches(t *testing.T) {
 		w.create(registry.DeleteTopicPath(name), nil)
 	}
 	w.step(topicsChanged{})
+	w.finishWork()
 	w.sends = nil
 	w.step(deletionsAsked{})
 	requests := 0

@@ -57,6 +57,7 @@ func TestWorkGrowsWithTheChange(t *testing.T) {
 		}
 		remove := func(name string) { w.create(registry.DeleteTopicPath(name), nil) }
 		settle := func() {
+			w.finishWork()
 			for len(w.sends) > 0 {
 				w.answer(everybody)
 			}
