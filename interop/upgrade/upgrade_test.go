@@ -22,18 +22,22 @@ import (
 	"understudy/internal/tools/fleet"
 )
 
-const (
-	earlierCommit     = "83799751"
-	segmentRecordsMax = 32
-)
+const segmentRecordsMax = 32
 
 var program string
 
 func TestMain(m *testing.M) { foreign.RunWith(m, &program) }
 
-// Each version deletes and replaces the other's files, which must neither look like damage nor bring records back.
-func TestRollingUpgradeAndBack(t *testing.T) {
-	earlier, today := fleet.Understudy(foreign.Earlier(t, earlierCommit), ""), fleet.Understudy(program, "")
+func TestRollingUpgradeAndBack(t *testing.T) { upgradeAndBack(t, "83799751") }
+
+func TestUpgradeOfTheFirstRelease(t *testing.T) { upgradeAndBack(t, "d1154f43") }
+
+func TestUpgradeOfALaterCommit(t *testing.T) { upgradeAndBack(t, "5c80a66a") }
+
+// upgradeAndBack lets each version delete and replace the other's files, which must neither look like damage nor
+// bring records back.
+func upgradeAndBack(t *testing.T, commit string) {
+	earlier, today := fleet.Understudy(foreign.Earlier(t, commit), ""), fleet.Understudy(program, "")
 	s := newSite(t, earlier)
 	stop := func(node *fleet.Node) { harness.Stop(t, node) }
 	s.age()
@@ -74,7 +78,7 @@ func newSite(t *testing.T, version *fleet.Program) *site {
 	}})}
 	s.admin = kadm.NewClient(harness.Client(t, s.brokers(), kgo.MetadataMinAge(pace)))
 	harness.CreateTopics(t, s.admin, 1, 3, nil, "kept", "deleted", "debit", "credit", "expired", "table", "tiered")
-	// A broker of earlierCommit misses the settings of a topic's creation if its coordinator lags.
+	// A broker of 83799751 misses the settings of a topic's creation if its coordinator lags.
 	harness.ConfigureTopics(t, s.admin, map[string]string{"retention.ms": "2000"}, "expired")
 	harness.ConfigureTopics(t, s.admin, map[string]string{"cleanup.policy": "compact"}, "table")
 	harness.ConfigureTopics(t, s.admin, map[string]string{"remote.storage.enable": "true", "local.retention.ms": "1000"}, "tiered")
