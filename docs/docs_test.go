@@ -40,6 +40,7 @@ func files(t *testing.T, ending string) map[string]string {
 }
 
 // TestLinks checks that relative links lead to a file, and to one of its headings if they name one.
+// Archives and packages have no sources, so their pages must not link to those.
 func TestLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)\s#]*)#?([^)\s]*)\)`)
 	pages := files(t, ".md")
@@ -53,9 +54,23 @@ func TestLinks(t *testing.T) {
 				t.Errorf("%s links to %s, which does not exist", path, target)
 			} else if anchor != "" && !hasAnchor(pages[target], anchor) {
 				t.Errorf("%s links to #%s, for which %s has no heading", path, anchor, target)
+			} else if isReleased(path) && !isReleased(target) {
+				t.Errorf("%s links to %s, which a release does not contain", path, target)
 			}
 		}
 	}
+}
+
+// isReleased reports whether .ci/release puts a file into the archives and packages.
+func isReleased(path string) bool {
+	top, rest, _ := strings.Cut(strings.TrimPrefix(filepath.ToSlash(path), "../"), "/")
+	switch top {
+	case "docs":
+		return !strings.HasSuffix(rest, ".go") && !strings.HasSuffix(rest, ".sh")
+	case "examples":
+		return !strings.HasPrefix(filepath.Base(rest), "go.")
+	}
+	return strings.HasSuffix(top, ".md")
 }
 
 func TestTheIndexListsEveryPage(t *testing.T) {
