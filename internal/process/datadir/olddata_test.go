@@ -29,7 +29,7 @@ import (
 // consumer group that has read them, and a znode.
 func TestOldDataOpens(t *testing.T) {
 	longtest.Slow(t)
-	for _, commit := range []string{"ad0ddc0", "3930dbd", "4055ab9a", "8dcbe748", "9ca84c3e", "83799751", "25c90544", "5c80a66a", "21f0e23c"} {
+	for _, commit := range []string{"ad0ddc0", "3930dbd", "4055ab9a", "8dcbe748", "9ca84c3e", "83799751", "25c90544", "d1154f43", "5c80a66a", "21f0e23c"} {
 		t.Run(commit, func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, commit, "start", dir)
