@@ -91,3 +91,12 @@ func TestStoredPackedWaveOpens(t *testing.T) {
 		t.Errorf("%+v, %v", read, err)
 	}
 }
+
+// Do not change the sample: clusters have stored this format.
+func TestStoredRuleOfAnInquiryOpens(t *testing.T) {
+	const sample = `{"version":1,"seq":3,"changes":[{"from":-1,"to":2,"rule":"unclean","inquiry":"requested","partitions":{"a":"0"}}]}`
+	read, err := DecodeWave([]byte(sample), 0)
+	if err != nil || len(read.Changes) != 1 || !strings.HasPrefix(read.Changes[0].inquiryRule(), "rule requested: an operator") {
+		t.Errorf("%+v, %v", read, err)
+	}
+}
