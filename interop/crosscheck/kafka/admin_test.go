@@ -168,8 +168,8 @@ func (g *generator) createPartitions() kmsg.Request {
 		if topic.Topic == "__consumer_offsets" || topic.Topic == "" || topic.Topic == "." || topic.Topic == ".." { // an empty name fails the whole request in Apache's broker
 			topic.Topic = "no-such-topic"
 		}
-		have := int32(1)
-		if known := g.topicNamed(topic.Topic); known != nil {
+		have, known := int32(1), g.topicNamed(topic.Topic)
+		if known != nil {
 			have = known.partitions
 		}
 		topic.Count = have + pick[int32](g, 0, 1, 1, 2, -1, -have, -have-1)
@@ -179,10 +179,15 @@ func (g *generator) createPartitions() kmsg.Request {
 				entry := kmsg.CreatePartitionsRequestTopicAssignment{
 					Replicas: pick(g, []int32{1}, []int32{1}, []int32{1}, []int32{9}, []int32{}, []int32{1, 1}, []int32{1, 2}, []int32{-1}),
 				}
-				if known := g.topicNamed(topic.Topic); g.cluster() && known != nil && !g.oneIn(4) {
+				if g.cluster() && known != nil && !g.oneIn(4) {
 					entry.Replicas = g.replicas(known.width)
 				}
 				topic.Assignment = append(topic.Assignment, entry)
+			}
+		}
+		if g.cluster() && !request.ValidateOnly && topic.Assignment == nil && known != nil && known.width <= len(g.live) {
+			for range topic.Count - have { // Apache would place them in turn, and understudy by load
+				topic.Assignment = append(topic.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: g.replicas(known.width)})
 			}
 		}
 		return topic
