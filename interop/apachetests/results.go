@@ -75,21 +75,34 @@ func (all *results) add(r result) error {
 	return json.NewEncoder(all.file).Encode(r)
 }
 
-// settled returns the tests of a class that need no other attempt. No later success excuses a crash.
+// settled returns the tests of a class that need no other attempt. No later success excuses a crash. A test can also
+// pass by chance, so it is repeated while its known difference has not shown.
 func (all *results) settled(class string) []string {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	tests := []string{}
+	tests, unseen := []string{}, all.unused()
 	for test, attempts := range all.attempts {
 		if !strings.HasPrefix(test, class+"#") {
 			continue
 		}
 		last := attempts[len(attempts)-1]
-		if verdict, _, _ := all.expected.judge(last); verdict != unexplained || last.Crashed {
+		verdict, _, _ := all.expected.judge(last)
+		mayDiffer := slices.ContainsFunc(unseen, func(r *rule) bool { return r.verdict == differs && r.test.MatchString(test) })
+		if again := verdict == unexplained || verdict == passed && mayDiffer; !again || last.Crashed {
 			tests = append(tests, test)
 		}
 	}
 	return tests
+}
+
+// unused returns the rules that explain no test's last attempt.
+func (all *results) unused() rules {
+	left := slices.Clone(all.expected)
+	for _, attempts := range all.attempts {
+		_, _, used := all.expected.judge(attempts[len(attempts)-1])
+		left = slices.DeleteFunc(left, func(r *rule) bool { return slices.Contains(used, r) })
+	}
+	return left
 }
 
 // report prints the counts, writes verdicts.tsv, and returns what fails the run. After the whole plan,
@@ -97,23 +110,21 @@ func (all *results) settled(class string) []string {
 func (all *results) report(out io.Writer, wholePlan bool) error {
 	var problems []error
 	var table strings.Builder
-	var used rules
 	counts := map[verdict]int{}
 	for _, test := range slices.Sorted(maps.Keys(all.attempts)) {
 		attempts := all.attempts[test]
-		verdict, reason, by := all.expected.judge(attempts[len(attempts)-1])
+		verdict, reason, _ := all.expected.judge(attempts[len(attempts)-1])
 		counts[verdict]++
-		used = append(used, by...)
 		fmt.Fprintf(&table, "%s\t%s\t%s\n", test, verdict, reason)
 		switch {
 		case verdict == unexplained:
 			problems = append(problems, fmt.Errorf("%s: %s", test, reason))
-		case verdict == passed && len(attempts) > 1:
+		case verdict == passed && len(attempts[0].Failures) > 0:
 			fmt.Fprintf(out, "passed only in attempt %d: %s\n", len(attempts), test)
 		}
 	}
-	for _, r := range all.expected {
-		if wholePlan && r.verdict != timing && !slices.Contains(used, r) {
+	for _, r := range all.unused() {
+		if wholePlan && r.verdict != timing {
 			problems = append(problems, fmt.Errorf("expected.txt: no failure matches %s :: %s", r.test, r.failure))
 		}
 	}

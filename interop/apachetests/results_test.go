@@ -67,3 +67,20 @@ func TestARunContinues(t *testing.T) {
 		t.Error("a rule that explains nothing does not fail a run of the whole plan")
 	}
 }
+
+func TestAPassIsRepeatedUntilItsDifferenceShows(t *testing.T) {
+	expected, err := parseExpected(oneRule)
+	must.NoError(t, err)
+	all, err := openResults(t.TempDir(), false, expected)
+	must.NoError(t, err)
+	defer all.file.Close()
+	must.NoError(t, all.add(result{Test: "A#text", Served: true}))
+	if got := all.settled("A"); len(got) > 0 {
+		t.Errorf("%v is not repeated", got)
+	}
+	must.NoError(t, all.add(result{Test: "A#textOfAnotherKind", Failures: []string{"A.scala:10 words"}}))
+	if got := all.settled("A"); len(got) != 2 {
+		t.Errorf("the difference has shown, but only %v are settled", got)
+	}
+	must.NoError(t, all.report(io.Discard, true))
+}
