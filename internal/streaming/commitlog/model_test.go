@@ -346,6 +346,7 @@ func (d *modelDriver) powerFailure() {
 		d.t.Fatalf("%s: end %d, want %d", d.step, d.log.EndOffset(), d.model.end)
 	}
 	d.restart(d.mem.Crash(d.random))
+	d.truncateAtHole()
 	end := d.log.EndOffset()
 	if end < d.model.synced {
 		d.t.Fatalf("%s: log ends at %d; %d was synced", d.step, end, d.model.synced)
@@ -356,6 +357,20 @@ func (d *modelDriver) powerFailure() {
 	}
 	d.epoch++
 	d.resumeSequences()
+}
+
+// truncateAtHole does what a follower does if its leader lacks the same records. A power failure leaves a hole if a
+// segment loses whole batches and the next one survives. Only unsynced records may be in it, and the log must admit the loss.
+func (d *modelDriver) truncateAtHole() {
+	holes := d.log.Damages()
+	for _, hole := range holes {
+		if hole.From != hole.To || hole.First < d.model.synced || !d.log.LostTail() {
+			d.t.Fatalf("%s: damage %+v; %d was synced; lost tail: %v", d.step, hole, d.model.synced, d.log.LostTail())
+		}
+	}
+	if len(holes) > 0 {
+		must.NoError(d.t, d.log.TruncateTo(holes[0].First))
+	}
 }
 
 // adoptUnsynced copies the batches above the synced offset from the log to the model. After a power
