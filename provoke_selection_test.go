@@ -36,6 +36,27 @@ func (c fetchCounter) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _
 	}
 }
 
+// awaitIdleSession returns when the reader has both partitions in its session, has read all records, and has sent
+// its next Fetch. It adds the partitions one by one, and only a new record ends its wait in between.
+func awaitIdleSession(t *testing.T, writer, reader *kgo.Client, sent fetchCounter) {
+	t.Helper()
+	unread, seen := 0, map[int32]bool{}
+	for <-sent; len(seen) < 2 || unread > 0; <-sent {
+		if len(seen) < 2 {
+			if err := writer.ProduceSync(t.Context(), &kgo.Record{Partition: 0}, &kgo.Record{Partition: 1}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			unread += 2
+		}
+		fetches := reader.PollFetches(t.Context())
+		if err := fetches.Err(); err != nil {
+			t.Fatal(err)
+		}
+		unread -= fetches.NumRecords()
+		fetches.EachRecord(func(record *kgo.Record) { seen[record.Partition] = true })
+	}
+}
+
 // A consumer at the end of a topic waits in a Fetch of its session, which names no topic. It must get the error, and
 // not the next record.
 func TestFaultOfWaitingConsumer(t *testing.T) {
@@ -48,12 +69,7 @@ func TestFaultOfWaitingConsumer(t *testing.T) {
 			writer, sent := orders(t, cluster, 1), make(fetchCounter, 1000)
 			reader := client(t, kgo.SeedBrokers(cluster.Kafka()...), kgo.ConsumeTopics("orders"), kgo.ClientID("reader"),
 				kgo.FetchMaxWait(time.Hour), kgo.WithHooks(sent))
-			produce(t, writer, "before")
-			if err := reader.PollFetches(t.Context()).Err(); err != nil {
-				t.Fatal(err)
-			}
-			<-sent
-			<-sent
+			awaitIdleSession(t, writer, reader, sent)
 			fault.Kind, fault.Request, fault.Error = Refuse, "Fetch", "TOPIC_AUTHORIZATION_FAILED"
 			provoke(t, cluster, fault)
 			produce(t, writer, "after")
