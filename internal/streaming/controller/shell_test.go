@@ -223,7 +223,6 @@ func (s *stage) awaitLeader(by, leader cluster.BrokerID, topic string, isr ...in
 	return found
 }
 
-// awaitController waits until a broker other than not is the controller.
 // awaitWatched waits until each other broker has connected to a controller. If the ensemble does not tell
 // whether a process runs, refusals count only after that.
 func (s *stage) awaitWatched(controller *scriptedBroker) {
@@ -243,6 +242,7 @@ func (s *stage) awaitWatched(controller *scriptedBroker) {
 	}
 }
 
+// awaitController waits until a broker other than not is the controller.
 func (s *stage) awaitController(not cluster.BrokerID) *scriptedBroker {
 	s.t.Helper()
 	for deadline := time.Now().Add(awaitLimit); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
@@ -300,6 +300,13 @@ func TestShellActsOnRefusedConnections(t *testing.T) {
 	heir := s.brokers[1+victim.id%3]
 	s.createTopic("t", ids(victim.id, heir.id))
 	s.awaitLeader(heir.id, victim.id, "t")
+	// Refusals count once the controller has reached the victim, and the election shrinks the ISR once the heir has
+	// answered. A later request to each shows both.
+	for _, b := range []*scriptedBroker{victim, heir} {
+		topic := "only-on-" + strconv.Itoa(int(b.id))
+		s.createTopic(topic, ids(b.id))
+		s.awaitLeader(b.id, b.id, topic)
+	}
 	address := victim.listener.Addr().String()
 
 	victim.silence()
