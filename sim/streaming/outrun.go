@@ -23,7 +23,8 @@ func (c *connection) crawls(response kmsg.Response) bool {
 // outrun saturates the links from a hasty producer's leader to its followers. Then the leader freezes, hands over, or is killed.
 func (s *site) outrun(h *hastyProducer) {
 	p := s.check.live[h.tp]
-	s.Advance(s.Now()+returnBound, nil) // the preferred replica leads again
+	s.Advance(s.Now()+returnBound, nil)
+	s.awaitPreferredLeader(p)
 	leader := s.brokers[p.state().Leader-1]
 	followers := slices.DeleteFunc(slices.Clone(p.replicas), func(id cluster.BrokerID) bool { return id == leader.id })
 	kind, slow := []string{"a freeze", "a stop", "a move", "a preferred election", "a kill"}[s.Rand.IntN(5)], followers
@@ -77,6 +78,18 @@ func (s *site) outrun(h *hastyProducer) {
 	if state := p.state(); len(state.AheadOf) > 0 && len(state.ISR) == len(p.replicas) {
 		s.Fail("writes-pause", "%v: the leader still counts as ahead after %s: %+v", p, kind, state)
 	}
+}
+
+// awaitPreferredLeader keeps the election of a repaired broker out of what follows. It comes late if that was sick.
+func (s *site) awaitPreferredLeader(p *partitionTruth) {
+	leads := func() bool { return p.state().Leader == p.replicas[0] }
+	if leads() {
+		return
+	}
+	if s.Advance(s.Now()+2*time.Minute, leads); !leads() {
+		s.Fail("writes-pause", "%v: the preferred replica does not lead again: %+v", p, p.state())
+	}
+	s.Advance(s.Now()+returnBound, nil) // the producer finds it
 }
 
 func (s *site) assign(p *partitionTruth, replicas []cluster.BrokerID) {
