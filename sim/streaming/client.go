@@ -141,11 +141,22 @@ func (c *client) begin() {
 	}
 }
 
+// aim gives a probing client the leader. If the ensemble has failed before it could answer, nobody knows of its last
+// election, and the leader is the one that the brokers name.
+func (c *client) aim() {
+	state := c.w.check.live[c.tp].state()
+	c.leader, c.epoch = state.Leader, state.LeaderEpoch
+	if elected := c.w.processOf(node(state.Leader)); elected != nil && elected.up && c.w.Now() < c.w.ensemble.back {
+		if known, found := elected.meta.Image().Partition(c.tp); found {
+			c.leader, c.epoch = known.Leader, known.LeaderEpoch
+		}
+	}
+}
+
 // refresh asks some broker who leads; then is called when that is known better or not.
 func (c *client) refresh(then func()) {
 	if c.probing {
-		state := c.w.check.live[c.tp].state()
-		c.leader, c.epoch = state.Leader, state.LeaderEpoch
+		c.aim()
 		then()
 		return
 	}

@@ -248,8 +248,8 @@ func (s *site) stalledAfter(d time.Duration) func(*partitionTruth) bool {
 	for _, p := range s.check.parts {
 		if p.tp.Topic == topic {
 			c := probe(p)
-			c.probing = true
-			before[p], c.leader, c.epoch = c.acked, p.state().Leader, p.state().LeaderEpoch
+			before[p], c.probing = c.acked, true
+			c.aim()
 			if len(c.window) == 0 {
 				clear(c.links.to)
 			}
