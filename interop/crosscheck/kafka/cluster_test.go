@@ -52,6 +52,7 @@ func TestThreeBrokers(t *testing.T) {
 		r.resume(1)
 		r.alignLeaders(orphans)
 		r.look("after the return of brokers 1 and 3")
+		r.to(r.controllerID()%3+1, &kmsg.ElectLeadersRequest{Version: 2, Topics: orphans, TimeoutMillis: 60_000}) // not the controller
 		r.elect(0, nil)
 		r.look("after the election of preferred leaders")
 		r.everything(rounds(t, 1))

@@ -197,6 +197,7 @@ func (s *transactional) step(t *testing.T, who, what, argument int) string {
 		_, err := s.settledCode(t, request, func(r kmsg.Response) int16 { return r.(*kmsg.AddOffsetsToTxnResponse).ErrorCode })
 		return fmt.Sprintf("add offsets: %v", err)
 	case 6, 7:
+		s.ended(t) // Apache's error depends on whether it has written the markers yet
 		request := kmsg.NewPtrTxnOffsetCommitRequest()
 		request.Version, request.TransactionalID, request.ProducerID, request.ProducerEpoch, request.Group = s.versionUpTo(4), s.id, p.id, p.epoch, s.id
 		request.Generation = -1
@@ -225,22 +226,14 @@ func (s *transactional) offsets(t *testing.T) string {
 	request.Version, request.RequireStable = 7, true
 	request.Group = s.id
 	request.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: s.id, Partitions: []int32{0, 1, 2}}}
-	text := ""
-	if err := s.await("the end of the last transaction", func() bool {
-		text = "offsets:"
-		if s.state(t).State == "PrepareCommit" || s.state(t).State == "PrepareAbort" {
-			return false
-		}
-		response, err := s.ask(1, request)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, p := range response.(*kmsg.OffsetFetchResponse).Topics[0].Partitions {
-			text += fmt.Sprintf(" %d (%v)", p.Offset, kerr.ErrorForCode(p.ErrorCode))
-		}
-		return true
-	}); err != nil {
+	s.ended(t)
+	response, err := s.ask(1, request)
+	if err != nil {
 		t.Fatal(err)
+	}
+	text := "offsets:"
+	for _, p := range response.(*kmsg.OffsetFetchResponse).Topics[0].Partitions {
+		text += fmt.Sprintf(" %d (%v)", p.Offset, kerr.ErrorForCode(p.ErrorCode))
 	}
 	return text
 }
@@ -256,15 +249,21 @@ func (s *transactional) state(t *testing.T) kmsg.DescribeTransactionsResponseTra
 	return response.(*kmsg.DescribeTransactionsResponse).TransactionStates[0]
 }
 
-func (s *transactional) describe(t *testing.T) string {
+// ended waits for the markers of the last transaction, and returns the state after them.
+func (s *transactional) ended(t *testing.T) (state kmsg.DescribeTransactionsResponseTransactionState) {
 	t.Helper()
-	var state kmsg.DescribeTransactionsResponseTransactionState
 	if err := s.await("the end of the last transaction", func() bool {
 		state = s.state(t)
 		return state.State != "PrepareCommit" && state.State != "PrepareAbort"
 	}); err != nil {
 		t.Fatal(err)
 	}
+	return state
+}
+
+func (s *transactional) describe(t *testing.T) string {
+	t.Helper()
+	state := s.ended(t)
 	// Apache's broker lists topics and partitions in the order of a hash set.
 	slices.SortFunc(state.Topics, func(a, b kmsg.DescribeTransactionsResponseTransactionStateTopic) int {
 		return strings.Compare(a.Topic, b.Topic)
