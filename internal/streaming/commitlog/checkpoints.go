@@ -12,9 +12,6 @@ import (
 // Only the high watermark stays, for LostTail.
 func (l *loader) fitCheckpoints() error {
 	d, tp, p := l.location.dir(), l.location.tp, l.published
-	if l.survey.folder.MayHaveRemote() {
-		d.StartOffsets.Protect()
-	}
 	if l.plan.RecoveryPoint > l.survey.folder.RecoveryPoint.Offset { // for the next checkpoint: other files have shown it
 		d.RecoveryPoints.Set(tp, l.plan.RecoveryPoint)
 	}

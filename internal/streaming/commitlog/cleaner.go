@@ -390,7 +390,13 @@ func (c *cleaning) each(from, to cluster.Offset, do func(record.Batch) (bool, er
 	return nil
 }
 
+// aborted repeats the audit of the transaction indexes: one that has gone wrong since then would cost committed records.
 func (c *cleaning) aborted(from cluster.Offset) ([]compaction.AbortedTransaction, error) {
+	if slices.ContainsFunc(c.log.published.view().segments, func(s *segment) bool { return s.hasTxnIndex.Load() }) {
+		if _, err := c.log.examiner.auditAll(from, c.work.End); err != nil {
+			return nil, err
+		}
+	}
 	found, err := c.log.AbortedTransactions(from, c.work.End)
 	aborted := make([]compaction.AbortedTransaction, len(found))
 	for i, transaction := range found {

@@ -509,6 +509,32 @@ func TestWrongStartCheckpointIsNotBelieved(t *testing.T) {
 	}
 }
 
+// A flipped bit can bring deleted records back, but hides no others.
+func TestFlippedBitsInTheStartCheckpoint(t *testing.T) {
+	longtest.Slow(t)
+	const start = 2
+	fsys, values := damageLog(t)
+	m := openManager(t, testConfig(fsys, testDir))
+	l := openLog(t, m, damageConfig())
+	l.SetHighWatermark(l.EndOffset())
+	must.NoError(t, l.AdvanceStart(start))
+	must.NoError(t, m.Close(true))
+	path := filepath.Join(testDir, logStartName)
+	if got := openLog(t, openManager(t, testConfig(fsys.Clone(), testDir)), damageConfig()).StartOffset(); got != start {
+		t.Fatalf("the intact log starts at %d", got)
+	}
+	for bit := range 8 * len(readFile(t, fsys, path)) {
+		damaged := fsys.Clone()
+		flip(t, damaged, path, int64(bit/8), uint(bit%8))
+		m := openManager(t, testConfig(damaged, testDir))
+		l := openLog(t, m, damageConfig())
+		if got := allValues(t, l); l.StartOffset() > start || !slices.Equal(got, values[l.StartOffset():]) {
+			t.Fatalf("with %q, the log serves %v", readFile(t, damaged, path), got)
+		}
+		_ = m.Close(false)
+	}
+}
+
 // After a failed fsync of any file, the directory acknowledges nothing more. What was reported as
 // synced before stays synced.
 func TestFailedSyncGivesUpTheDirectory(t *testing.T) {

@@ -347,7 +347,7 @@ func (l *Log) AdvanceStart(offset cluster.Offset) error {
 	if l.epochs.truncateFromStart(offset) {
 		l.location.background(taskFiles)
 	}
-	l.writer.starts().Set(l.location.tp, offset)
+	l.location.dir().StartOffsets.Set(l.location.tp, offset)
 	if committed, _ := l.location.dir().HighWatermarks.Get(l.location.tp); committed < offset {
 		l.checkpointHighWatermark(offset) // see layout/start.go
 	}

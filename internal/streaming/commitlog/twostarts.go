@@ -7,7 +7,6 @@ import (
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/commitlog/producers"
 )
 
@@ -39,29 +38,20 @@ func (w *writer) filesShowStart() bool {
 	return !w.remote.exists.Load() && !w.location.config.Load().Tiered
 }
 
-// starts returns the checkpoint with the log start. That decides about the only copy of remote records, so it gets a checksum.
-func (w *writer) starts() *logdir.OffsetCheckpoint {
-	starts := &w.location.dir().StartOffsets
-	if !w.filesShowStart() {
-		starts.Protect()
-	}
-	return starts
-}
-
 // announceStart checkpoints the start of a log before a full truncation. Otherwise a later process would take the offsets
 // before it for remote records, of the epochs that the old log had.
 func (w *writer) announceStart(start cluster.Offset) error {
 	if w.filesShowStart() {
 		return nil
 	}
-	starts := w.starts()
+	starts := &w.location.dir().StartOffsets
 	starts.Set(w.location.tp, start)
 	return unlessFull(starts.Write(false))
 }
 
 // noteStart sets the log start for the next checkpoint, unless the files show it.
 func (w *writer) noteStart() {
-	p, starts := w.published, w.starts()
+	p, starts := w.published, &w.location.dir().StartOffsets
 	if p.logStart == p.segments[0].base && w.filesShowStart() {
 		starts.Remove(w.location.tp)
 	} else {
@@ -74,7 +64,6 @@ func (w *writer) noteStart() {
 func (l *Log) pinStart() error {
 	at := l.location
 	l.writer.Lock()
-	at.dir().StartOffsets.Protect()
 	at.dir().StartOffsets.Set(at.tp, l.published.logStart)
 	l.writer.Unlock()
 	if err := cmp.Or(at.dir().HighWatermarks.Write(false), at.dir().StartOffsets.Write(false)); err != nil {

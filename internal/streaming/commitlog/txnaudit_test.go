@@ -252,6 +252,26 @@ func TestTransactionIndexGoesWrongWhileInUse(t *testing.T) {
 	}
 }
 
+func TestCleanerTrustsNoEarlierAudit(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 4))
+	h := newHistory(t, random, true)
+	for round := range 30 {
+		disk := h.disk.Clone()
+		m, l := h.open(t, disk)
+		_, err := l.AbortedTransactions(0, h.end)
+		must.NoError(t, err)
+		how := spoilTxnIndex(t, disk, random)
+		if m.Compact(); !l.Compacted() {
+			t.Fatal("the log was not compacted")
+		}
+		must.NoError(t, m.Close(true))
+		_, l = h.open(t, disk) // a restart corrects the indexes, but brings no record back
+		if err := h.fetchAll(l, random); err != nil {
+			t.Fatalf("round %d, %s: %v", round, how, err)
+		}
+	}
+}
+
 // Readers that audit and correct at the same time get only right answers.
 func TestConcurrentAudits(t *testing.T) {
 	for seed := range uint64(8) {

@@ -164,7 +164,7 @@ type OffsetCheckpoint struct {
 	offsets offsetsByPartition
 	written offsetsByPartition // the content of the file on disk
 	dirty   bool
-	summed  bool // see Protect
+	summed  bool // its entries get a checksumEntry
 }
 
 func (c *OffsetCheckpoint) Get(tp cluster.TopicPartition) (cluster.Offset, bool) {
@@ -193,9 +193,6 @@ func (c *OffsetCheckpoint) Remove(tp cluster.TopicPartition) {
 
 // CopyFrom gives a partition the offset that it has in another checkpoint, or none.
 func (c *OffsetCheckpoint) CopyFrom(tp cluster.TopicPartition, from *OffsetCheckpoint) {
-	if from.protected() {
-		c.Protect()
-	}
 	if offset, ok := from.Get(tp); ok {
 		c.Set(tp, offset)
 	} else {
@@ -222,7 +219,7 @@ func (c *OffsetCheckpoint) Write(always bool) error {
 		return nil
 	}
 	content := maps.Clone(c.offsets)
-	if c.summed {
+	if c.summed && len(content) > 0 {
 		content[checksumEntry] = content.checksum()
 	}
 	data := encodeOffsets(content)

@@ -27,16 +27,3 @@ func (offsets offsetsByPartition) verify(data []byte) error {
 	}
 	return nil
 }
-
-// Protect gives the file a checksum from its next write on.
-func (c *OffsetCheckpoint) Protect() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.summed, c.dirty = true, c.dirty || !c.summed
-}
-
-func (c *OffsetCheckpoint) protected() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.summed
-}

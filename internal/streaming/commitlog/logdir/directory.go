@@ -154,6 +154,7 @@ func Inspect(fsys vfs.FS, path string) (*Directory, error) {
 
 // readCheckpoints reads them, and the mark of a clean shutdown. A damaged one counts as empty.
 func (d *Directory) readCheckpoints(onDamage func(path string, damage error) error) error {
+	d.StartOffsets.summed = true // a start that is too high makes all replicas delete records
 	for _, checkpoint := range []struct {
 		of   *OffsetCheckpoint
 		name string
