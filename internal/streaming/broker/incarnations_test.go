@@ -170,6 +170,26 @@ func TestStrangersAreNoCoordinators(t *testing.T) {
 	}
 }
 
+// Only a follower answers that it is not the leader. For a broker without a replica, the partition is unknown.
+func TestMarkerAtEachBroker(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newTestCluster(t, 3, nil)
+	c.createTopic("t", 1, 2, nil)
+	request := &kmsg.WriteTxnMarkersRequest{Version: 1, Markers: []kmsg.WriteTxnMarkersRequestMarker{{
+		ProducerID: 7, Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "t", Partitions: []int32{0}}},
+	}}}
+	var got []int16
+	for _, b := range c.brokers {
+		response, err := c.connect(b.Endpoints()[0].Address(), "").Do(t.Context(), request)
+		must.NoError(t, err)
+		got = append(got, response.(*kmsg.WriteTxnMarkersResponse).Markers[0].Topics[0].Partitions[0].ErrorCode)
+	}
+	if slices.Sort(got); !slices.Equal(got, []int16{0, kerr.UnknownTopicOrPartition.Code, kerr.NotLeaderForPartition.Code}) {
+		t.Errorf("error codes %v", got)
+	}
+}
+
 // Apache's coordinator reads only one entry for each producer.
 func TestMarkersOfOneProducerHaveOneAnswer(t *testing.T) {
 	t.Parallel()

@@ -2,6 +2,7 @@ package leaders
 
 import (
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -127,6 +128,9 @@ func (l *Markers) Append(markers []txn.Marker, connection uint64, done func([]tx
 			for _, tp := range m.Partitions {
 				at, err := appended[0].Info, appended[0].Err
 				appended = appended[1:]
+				if errors.Is(err, kerr.NotLeaderForPartition) && !l.Replicas.Hosted(tp) {
+					err = kerr.UnknownTopicOrPartition // as in Kafka, and unlike for a producer
+				}
 				if err == nil && tp.Topic == group.Topic {
 					l.Groups.EndTransaction(tp.Partition, m.Producer.ID, m.Commit)
 				}
