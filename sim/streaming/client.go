@@ -141,12 +141,12 @@ func (c *client) begin() {
 	}
 }
 
-// aim gives a probing client the leader. If the ensemble has failed before it could answer, nobody knows of its last
-// election, and the leader is the one that the brokers name.
+// aim sets a probing client's leader from the partition's znode. While the ensemble is down, the znode can have an
+// election that the controller has not announced. The client then uses the leader in the elected broker's metadata.
 func (c *client) aim() {
 	state := c.w.check.live[c.tp].state()
 	c.leader, c.epoch = state.Leader, state.LeaderEpoch
-	if elected := c.w.processOf(node(state.Leader)); elected != nil && elected.up && c.w.Now() < c.w.ensemble.back {
+	if elected := c.w.leaderOf(c.tp); elected != nil && elected.up && c.w.Now() < c.w.ensemble.back {
 		if known, found := elected.meta.Image().Partition(c.tp); found {
 			c.leader, c.epoch = known.Leader, known.LeaderEpoch
 		}

@@ -390,9 +390,9 @@ func (c *cleaning) each(from, to cluster.Offset, do func(record.Batch) (bool, er
 	return nil
 }
 
-// aborted repeats the audit of the transaction indexes: one that has gone wrong since then would cost committed records.
+// aborted audits the transaction indexes before each use: with a damaged index, the cleaner would delete committed records.
 func (c *cleaning) aborted(from cluster.Offset) ([]compaction.AbortedTransaction, error) {
-	if slices.ContainsFunc(c.log.published.view().segments, func(s *segment) bool { return s.hasTxnIndex.Load() }) {
+	if anyHasTxnIndex(c.log.published.view().segments) {
 		if _, err := c.log.examiner.auditAll(from, c.work.End); err != nil {
 			return nil, err
 		}

@@ -88,6 +88,10 @@ func (s *segment) txnIndexPath() string {
 	return file.path()
 }
 
+func anyHasTxnIndex(segments []*segment) bool {
+	return slices.ContainsFunc(segments, func(s *segment) bool { return s.hasTxnIndex.Load() })
+}
+
 func (s *segment) appendTxnIndex(entries ...abortedEntry) error {
 	file, err := s.files.fs.OpenFile(s.txnIndexPath())
 	if err != nil {
@@ -230,8 +234,7 @@ func (s *Slice) AbortedTransactions() ([]AbortedTransaction, error) {
 		return s.aborted, nil
 	}
 	defer nextTurn(s.turns, func() bool {
-		hasIndex := func(other *segment) bool { return other.hasTxnIndex.Load() }
-		return s.examiner.checker.audited.firstMissing(s.first) >= s.next && !slices.ContainsFunc(s.segments, hasIndex)
+		return s.examiner.checker.audited.firstMissing(s.first) >= s.next && !anyHasTxnIndex(s.segments)
 	}).end()
 	return s.examiner.abortedIn(s.segments, s.first, s.next, s.mayWait)
 }
