@@ -535,6 +535,31 @@ func TestFlippedBitsInTheStartCheckpoint(t *testing.T) {
 	}
 }
 
+// Apache's broker and 0.1.0 write no checksum. The file gets one although no start moves.
+func TestInheritedStartCheckpointGetsAChecksum(t *testing.T) {
+	for _, inherited := range []string{"0\n1\nsongs 0 2\n", "0\n2\n#checksum 0 1\nsongs 0 2\n"} {
+		fsys, values := damageLog(t)
+		m := openManager(t, testConfig(fsys, testDir))
+		l := openLog(t, m, damageConfig())
+		l.SetHighWatermark(l.EndOffset())
+		must.NoError(t, m.Close(true))
+		path := filepath.Join(testDir, logStartName)
+		must.NoError(t, vfs.WriteFile(fsys, path, []byte(inherited), true))
+		m = openManager(t, testConfig(fsys, testDir))
+		if got := openLog(t, m, damageConfig()).StartOffset(); got != 2 {
+			t.Fatalf("with %q, the log starts at %d", inherited, got)
+		}
+		must.NoError(t, m.Close(true))
+
+		wrong := strings.Replace(readFile(t, fsys, path), "songs 0 2", "songs 0 3", 1)
+		must.NoError(t, vfs.WriteFile(fsys, path, []byte(wrong), true))
+		l = openLog(t, openManager(t, testConfig(fsys, testDir)), damageConfig())
+		if got := allValues(t, l); !slices.Equal(got, values) {
+			t.Errorf("with %q, the log serves %v", wrong, got)
+		}
+	}
+}
+
 // After a failed fsync of any file, the directory acknowledges nothing more. What was reported as
 // synced before stays synced.
 func TestFailedSyncGivesUpTheDirectory(t *testing.T) {

@@ -128,28 +128,28 @@ func mayBeCheckpoint(beginning []byte, _ int64) bool {
 
 var errDamaged = errors.New("the checkpoint is corrupt")
 
-// readOffsets reads an offset checkpoint. It returns an empty one if the file does not exist.
-func readOffsets(fsys vfs.FS, path string) (offsetsByPartition, error) {
+// readOffsets reads an offset checkpoint, and reports whether it has a checksum. A missing file counts as an empty one.
+func readOffsets(fsys vfs.FS, path string) (offsets offsetsByPartition, summed bool, err error) {
 	data, err := ReadCheckpoint(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return offsetsByPartition{}, nil
+		return offsetsByPartition{}, false, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	offsets, err := decodeOffsets(data)
+	offsets, err = decodeOffsets(data)
 	if err == nil {
-		err = offsets.verify(data)
+		summed, err = offsets.verify(data)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errDamaged, err)
+		return nil, false, fmt.Errorf("%w: %w", errDamaged, err)
 	}
-	return offsets, nil
+	return offsets, summed, nil
 }
 
 // ReadStartOffsets returns the checkpointed start offsets of a directory that is not open, or nil if it cannot read them.
 func ReadStartOffsets(fsys vfs.FS, dir string) map[cluster.TopicPartition]cluster.Offset {
-	starts, _ := readOffsets(fsys, filepath.Join(dir, logStartName))
+	starts, _, _ := readOffsets(fsys, filepath.Join(dir, logStartName))
 	return starts
 }
 

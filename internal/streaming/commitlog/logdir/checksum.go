@@ -17,13 +17,14 @@ func (offsets offsetsByPartition) checksum() cluster.Offset {
 	return cluster.Offset(crc32.ChecksumIEEE(encodeOffsets(offsets)))
 }
 
-// verify checks and removes the checksumEntry, if there is one. data is the file.
-func (offsets offsetsByPartition) verify(data []byte) error {
-	stated, summed := offsets[checksumEntry]
+// verify checks and removes the checksumEntry, and reports whether the file had one that counts. data is the file.
+func (offsets offsetsByPartition) verify(data []byte) (summed bool, err error) {
+	stated, found := offsets[checksumEntry]
 	mayBeOutdated := bytes.HasPrefix(data, append(CheckpointHeader(len(offsets)), checksumEntry.Topic...))
 	delete(offsets, checksumEntry)
-	if summed && !mayBeOutdated && stated != offsets.checksum() {
-		return errors.New("its checksum is wrong")
+	summed = found && !mayBeOutdated
+	if summed && stated != offsets.checksum() {
+		return false, errors.New("its checksum is wrong")
 	}
-	return nil
+	return summed, nil
 }

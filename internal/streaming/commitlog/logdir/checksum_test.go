@@ -22,7 +22,7 @@ func TestAChecksumThatAnEarlierVersionHasKeptIsNoDamage(t *testing.T) {
 		"0\n2\n#checksum 0 1\nt 0 20\n":                         nil,
 	} {
 		must.NoError(t, vfs.WriteFile(mem, c.path, []byte(text), false))
-		got, err := readOffsets(mem, c.path)
+		got, _, err := readOffsets(mem, c.path)
 		if !errors.Is(err, want) || (err == nil && (len(got) != 1 || got[tp] != 20)) {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}

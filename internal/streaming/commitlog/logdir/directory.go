@@ -161,7 +161,7 @@ func (d *Directory) readCheckpoints(onDamage func(path string, damage error) err
 	}{{&d.RecoveryPoints, recoveryPointName}, {&d.StartOffsets, logStartName}, {&d.HighWatermarks, highWatermarkName}, {&d.CleanedOffsets, cleanedName}} {
 		checkpoint.of.writes = &d.Background
 		path := filepath.Join(d.Path, checkpoint.name)
-		offsets, err := readOffsets(d.FS, path)
+		offsets, summed, err := readOffsets(d.FS, path)
 		if errors.Is(err, errDamaged) {
 			offsets = offsetsByPartition{}
 			err = onDamage(path, err)
@@ -171,6 +171,7 @@ func (d *Directory) readCheckpoints(onDamage func(path string, damage error) err
 		}
 		checkpoint.of.fs, checkpoint.of.path, checkpoint.of.offsets = d.FS, path, offsets
 		checkpoint.of.written = maps.Clone(offsets)
+		checkpoint.of.dirty = checkpoint.of.summed && !summed && len(offsets) > 0 // the next write adds the checksum
 	}
 	_, err := d.FS.Stat(filepath.Join(d.Path, cleanShutdownName))
 	d.CleanShutdown = err == nil
