@@ -49,8 +49,6 @@ func TestSecurityBetweenBrokers(t *testing.T) {
 func TestSecretsBeforeTheFirstStart(t *testing.T) {
 	dir := t.TempDir()
 	keys := filepath.Join(dir, "keys.p12")
-	harness.Output(t, exec.CommandContext(t.Context(), "keytool", "-genkeypair", "-keystore", keys, "-storetype", "PKCS12", "-storepass", "secret",
-		"-keyalg", "RSA", "-dname", "CN=broker", "-ext", "san=ip:127.0.0.1", "-validity", "2"))
 	const inside, login = "listener.name.inside.", `org.apache.kafka.common.security.scram.ScramLoginModule required username="broker" password="password";`
 	s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{ours, apache, ours}, listener: "INSIDE", properties: map[string]string{
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,INSIDE:SASL_SSL", "inter.broker.listener.name": "INSIDE",
@@ -58,6 +56,8 @@ func TestSecretsBeforeTheFirstStart(t *testing.T) {
 		inside + "scram-sha-512.sasl.jaas.config": login,
 		"password.encoder.secret":                 "encoder", "password.encoder.cipher.algorithm": "AES/GCM/NoPadding",
 	}})
+	harness.Output(t, exec.CommandContext(t.Context(), "keytool", "-genkeypair", "-keystore", keys, "-storetype", "PKCS12", "-storepass", "secret",
+		"-keyalg", "RSA", "-dname", "CN=broker", "-ext", "san=ip:127.0.0.1", "-validity", "2"))
 	stores := func(broker, cipher string) []string {
 		settings := "password.encoder.secret=encoder,password.encoder.iterations=8192,password.encoder.cipher.algorithm=" + cipher
 		for _, store := range []string{"ssl.keystore", "ssl.truststore"} {
