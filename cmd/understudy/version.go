@@ -11,7 +11,7 @@ import (
 
 // unreleased is the version of a build without a git tag. It ends in -dev, except in the candidates of a release.
 // Packagers can set it: -ldflags '-X main.unreleased=0.1.0'.
-var unreleased = "0.2.0"
+var unreleased = "0.3.0-dev"
 
 // versionCommand is another spelling of --version.
 func versionCommand() *cobra.Command {
